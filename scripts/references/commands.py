@@ -79,9 +79,9 @@ def read(programs: Path, name: str) -> Command:
     command = Command(name, about.strip().split("\n\n"), usage)
     for section in sections:
         title, _, body = section.partition(":\n")
-        if title == "Commands":
+        if title == "Commands" or title.endswith(" commands"):
             words = [word for word, _ in entries(name, body) if word != "help"]
-            command.subcommands = [read(programs, f"{name} {word}") for word in words]
+            command.subcommands += [read(programs, f"{name} {word}") for word in words]
         elif title in ("Arguments", "Options", "Common options"):
             arguments = command.common if title == "Common options" else command.arguments
             arguments += [

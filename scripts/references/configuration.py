@@ -66,7 +66,7 @@ FILES = {
 # Where these structs and the types of their fields are declared.
 DECLARED_IN = (
     "csi/src/config.rs",
-    "dataplane/cli/src/local.rs",
+    "dataplane/cli/src/local/plan.rs",
     "dataplane/config/src/",
     "dataplane/fuse/src/keeper/",
     "dataplane/types/src/",

@@ -32,6 +32,7 @@ fn seen(mounts: &str, health: Health, served: Served, missing: &[&str]) -> Seen 
             device: Device(parts.next().unwrap().into()),
             root: "/".into(),
             options: parts.collect::<Vec<_>>().join(","),
+            kind: "fuse.forebay".into(),
         }
     });
     Seen {

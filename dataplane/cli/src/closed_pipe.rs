@@ -12,9 +12,8 @@ pub(crate) fn catch<T>(command: impl FnOnce() -> T) -> Option<T> {
     let (hook, caller) = (panic::take_hook(), thread::current().id());
     panic::set_hook(Box::new(move |info| {
         let text = info.payload_as_str().unwrap_or_default();
-        if thread::current().id() != caller
-            || !text.starts_with("failed printing to stdout: Broken pipe")
-        {
+        let is_closed = text.starts_with("failed printing to std") && text.contains("Broken pipe");
+        if thread::current().id() != caller || !is_closed {
             hook(info);
         }
     }));

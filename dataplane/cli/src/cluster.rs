@@ -19,12 +19,19 @@ use std::{
 pub(crate) use forebay_types::text::shown;
 
 impl ClusterArgs {
-    /// The masters, for commands that take no path inside a mount.
-    pub(crate) fn masters(&self) -> Result<&Addresses, Failure> {
-        self.master.as_ref().ok_or_else(|| {
-            Failure::usage("no cluster given: use --master ADDRESS or set FOREBAY_MASTER")
+    /// The masters of `--master`, or else those of the mount that contains `path`.
+    pub(crate) fn master_at(&self, dialer: &Dialer, path: &OsStr) -> Result<Master, Failure> {
+        Ok(match &self.master {
+            Some(addresses) => Master::new(dialer, addresses),
+            None => Target::through_mount(dialer, Path::new(path))?.master,
         })
     }
+}
+
+/// The masters of the mount that contains `path`.
+pub(crate) fn masters_of(path: &Path) -> Result<Addresses, Failure> {
+    let addresses = String::from_utf8_lossy(&xattr(path, MASTER_XATTR)?).parse();
+    addresses.map_err(|why| Failure::run(format!("{}: {why}", path.display())))
 }
 
 /// A path in the tree of a cluster.
@@ -70,10 +77,7 @@ impl Target {
             .find(|above| !matches!(above.try_exists(), Ok(false)))
             .unwrap_or(&path);
         let missing = path.strip_prefix(local).unwrap_or(Path::new(""));
-        let addresses = xattr(local, MASTER_XATTR).or_else(|_| xattr(&path, MASTER_XATTR))?;
-        let addresses: Addresses = String::from_utf8_lossy(&addresses)
-            .parse()
-            .map_err(|why| Failure::run(format!("{}: {why}", local.display())))?;
+        let addresses = masters_of(local).or_else(|_| masters_of(&path))?;
         Ok(Target {
             master: Master::new(dialer, addresses),
             path: join_path(cluster_path(local)?, missing),
@@ -127,6 +131,10 @@ fn xattr(path: &Path, name: &str) -> Result<Vec<u8>, Failure> {
         }
         Err(Errno::NODATA | Errno::NOTSUP) => Err(Failure::usage(format!(
             "{} is not inside a Forebay mount: use a path inside a mount, or --master ADDRESS",
+            full(path).display()
+        ))),
+        Err(Errno::NOTCONN) => Err(Failure::run(format!(
+            "{}: the process of its mount has ended: mount it again, or run 'forebay umount'",
             full(path).display()
         ))),
         Err(error) => Err(Failure::run(format!("{}: {error}", full(path).display()))),

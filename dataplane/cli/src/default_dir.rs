@@ -11,6 +11,9 @@ use std::{
 };
 use xxhash_rust::xxh3::xxh3_64;
 
+/// Where the default directories are in `XDG_CACHE_HOME`.
+pub(crate) const BELOW_CACHE_HOME: &str = "forebay/local";
+
 /// Depends on the mount point, so that two mounts do not share a directory.
 pub(crate) fn of(mount_point: &Path) -> Result<PathBuf, Failure> {
     Ok(below(&cache_root()?, mount_point))
@@ -31,7 +34,7 @@ pub(crate) fn cache_root() -> Result<PathBuf, Failure> {
         .map(PathBuf::from)
         .or_else(|| env::var_os("HOME").map(|home| Path::new(&home).join(".cache")))
         .ok_or_else(|| Failure::usage("neither XDG_CACHE_HOME nor HOME is set: use --data-dir"))?;
-    Ok(cache.join("forebay/local"))
+    Ok(cache.join(BELOW_CACHE_HOME))
 }
 
 /// A directory of version 0.1 is used where it is, unless a later version has made its own, which may hold dirty files.
@@ -51,7 +54,7 @@ fn below(root: &Path, mount_point: &Path) -> PathBuf {
 }
 
 /// Must not change between versions, or an upgrade loses the cache.
-fn name(mount_point: &Path) -> String {
+pub(crate) fn name(mount_point: &Path) -> String {
     format!("{:016x}", xxh3_64(mount_point.as_os_str().as_bytes()))
 }
 

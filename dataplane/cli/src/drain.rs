@@ -9,7 +9,6 @@ use crate::{
     progress::View,
     signal::StopSignals,
 };
-use forebay_client::Master;
 use forebay_proto::v1::{DrainRequest, Job, job::State};
 use forebay_rpc::Dialer;
 use std::time::{Duration, Instant};
@@ -20,8 +19,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const LEASE_S: u32 = 3600;
 
 pub(crate) async fn run(dialer: &Dialer, args: &DrainArgs) -> Result<(), Failure> {
-    let master = Master::new(dialer, args.cluster.masters()?);
-    let (mut stop, started) = (StopSignals::install()?, Instant::now());
+    let master = args.cluster.master_at(dialer, &args.mount.path)?;
+    let mut stop = StopSignals::for_command()?;
+    let started = Instant::now();
     let mut view = View::new(args.cluster.json);
     let job = loop {
         let ask = || {

@@ -10,11 +10,11 @@ use std::{
 };
 
 pub(crate) async fn run(args: EraseArgs) -> Result<(), Failure> {
-    let mut stop = StopSignals::install()?;
+    let stop = args.wait.then(StopSignals::install).transpose()?;
     for dir in &args.dirs {
         erase(dir, args.all)?;
     }
-    if args.wait {
+    if let Some(mut stop) = stop {
         stop.wait().await;
     }
     Ok(())

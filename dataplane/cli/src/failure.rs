@@ -1,11 +1,16 @@
 //! Error message and exit code of a failed command.
 
-use std::{fmt, process::ExitCode};
+use std::{
+    fmt,
+    io::{self, Write as _},
+    process::ExitCode,
+};
 
 #[derive(Debug)]
 pub(crate) struct Failure {
+    /// Empty: there is nothing to say.
     line: String,
-    usage: bool,
+    code: u8,
 }
 
 impl Failure {
@@ -13,7 +18,7 @@ impl Failure {
     pub(crate) fn usage(line: impl Into<String>) -> Failure {
         Failure {
             line: line.into(),
-            usage: true,
+            code: 2,
         }
     }
 
@@ -21,12 +26,25 @@ impl Failure {
     pub(crate) fn run(line: impl Into<String>) -> Failure {
         Failure {
             line: line.into(),
-            usage: false,
+            code: 1,
         }
     }
 
-    pub(crate) fn exit_code(&self) -> ExitCode {
-        ExitCode::from(if self.usage { 2 } else { 1 })
+    /// Another process has reported the error, or nobody wants to read it.
+    pub(crate) fn silent(code: u8) -> Failure {
+        Failure {
+            line: String::new(),
+            code,
+        }
+    }
+
+    /// Prints the message, and returns the exit code.
+    pub(crate) fn report(&self) -> ExitCode {
+        if !self.line.is_empty() {
+            // The exit code remains if standard error is closed.
+            let _ = writeln!(io::stderr(), "forebay: {self}");
+        }
+        ExitCode::from(self.code)
     }
 }
 
@@ -63,12 +81,20 @@ impl From<anyhow::Error> for Failure {
                 || cause.is::<forebay_fuse::mount::MountError>()
         });
         let line = forebay_types::error::chain(error.as_ref());
-        Failure { line, usage }
+        if usage {
+            Failure::usage(line)
+        } else {
+            Failure::run(line)
+        }
     }
 }
 
-impl From<std::io::Error> for Failure {
-    fn from(error: std::io::Error) -> Failure {
-        Failure::run(error.to_string())
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Failure {
+        match error.kind() {
+            // The reader of the output, such as `head`, has seen enough.
+            io::ErrorKind::BrokenPipe => Failure::silent(1),
+            _ => Failure::run(error.to_string()),
+        }
     }
 }

@@ -5,6 +5,7 @@ mod cat;
 mod cp;
 mod discard;
 mod du;
+mod editing;
 mod editor;
 mod file_list;
 mod find;
@@ -32,8 +33,8 @@ use crate::{
     cluster::Target,
     failure::Failure,
 };
-use editor::Editor;
 use file_list::List;
+use editing::Editing;
 use forebay_rpc::Dialer;
 use std::ffi::OsStr;
 
@@ -41,7 +42,7 @@ pub(crate) async fn run(dialer: &Dialer, args: FsArgs) -> Result<(), Failure> {
     let master = args.cluster.master.as_ref();
     let json = args.cluster.json;
     let at = |path: &OsStr| Target::find(dialer, master, path);
-    let editor = || Editor::open(dialer, &args.cluster);
+    let editing = |path| Editing::open(dialer, &args.cluster, path);
     match &args.command {
         FsCommand::Ls(a) => ls::run(&at(&a.path)?, json).await,
         FsCommand::Stat(a) => stat::run(&at(&a.path)?, json).await,
@@ -52,8 +53,8 @@ pub(crate) async fn run(dialer: &Dialer, args: FsArgs) -> Result<(), Failure> {
         FsCommand::Mounts(a) => mounts::run(&at(&a.path)?, json).await,
         FsCommand::Mount(a) => mount::mount(dialer, &args.cluster, a).await,
         FsCommand::Unmount(a) => mount::unmount(dialer, &args.cluster, a).await,
-        FsCommand::Put(a) => put::run(dialer, &editor().await?, a).await,
-        FsCommand::Mkdir(a) => mkdir::run(&editor().await?, a).await,
+        FsCommand::Put(a) => put::run(dialer, &editing(&a.target).await?, a).await,
+        FsCommand::Mkdir(a) => mkdir::run(&editing(&a.path).await?, a).await,
         FsCommand::Cp(a) => cp::run(&cp::Ends::find(at, a, false).await?, a, false, json).await,
         FsCommand::Mv(a) => {
             mv::run(
@@ -64,8 +65,8 @@ pub(crate) async fn run(dialer: &Dialer, args: FsArgs) -> Result<(), Failure> {
             .await
         }
         FsCommand::Move(a) => moves::run(&at(&a.path)?, a.dry_run, json).await,
-        FsCommand::Rm(a) => rm::run(&editor().await?, a).await,
         FsCommand::Load(a) => load::run(&at(&a.path)?, a, List::of(a, at)?, json).await,
+        FsCommand::Rm(a) => rm::run(dialer, &args.cluster, a).await,
         FsCommand::Ahead(a) => ahead::run(a),
         FsCommand::Free(a) => free::run(&at(&a.path)?, json).await,
         FsCommand::Pin(a) => pin::run(&at(&a.path)?, true, json).await,

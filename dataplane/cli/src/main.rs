@@ -21,6 +21,7 @@ mod erase;
 mod failure;
 mod freezing;
 mod fs;
+mod home;
 mod jobs;
 mod local;
 mod manual;
@@ -39,10 +40,14 @@ mod tier_arg;
 mod upgrade;
 mod webhook;
 
-use args::{Cli, Command, ConsoleCommand, JournalCommand, Plugin};
+use args::{Cli, Command, ConsoleCommand, JournalCommand, Plugin, groups, mistakes};
 use clap::{Parser, error::ErrorKind};
 use failure::Failure;
-use std::{path::Path, process::ExitCode, time::Duration};
+use local::{
+    background::{self, Background},
+    fstab,
+};
+use std::{env, ffi::OsStr, path::PathBuf, process::ExitCode, time::Duration};
 
 /// How long blocking work may delay the exit.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -53,64 +58,56 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
     forebay_service::panic::install();
-    if std::env::args_os()
-        .next()
-        .is_some_and(|name| Path::new(&name).ends_with("kubectl-forebay"))
-    {
-        return start("kubectl forebay", |plugin: Plugin| {
-            block_on(console::plugin(plugin))
-        });
+    let program = PathBuf::from(env::args_os().next().unwrap_or_default());
+    match program.file_name().and_then(OsStr::to_str) {
+        Some("kubectl-forebay") => start(|plugin: Plugin| block_on(console::plugin(plugin))),
+        Some("mount.forebay" | "mount.fuse.forebay") => {
+            start(|entry| block_on(fstab::mount(entry)))
+        }
+        Some("umount.forebay" | "umount.fuse.forebay") => {
+            start(|entry| block_on(fstab::umount(entry)))
+        }
+        _ => start(run),
     }
-    start("forebay", run)
 }
 
-fn start<T: Parser>(name: &str, run: fn(T) -> Result<(), Failure>) -> ExitCode {
+fn start<T: Parser>(run: fn(T) -> Result<(), Failure>) -> ExitCode {
     let cli = match T::try_parse() {
         Ok(cli) => cli,
-        // A command without subcommand: the help is the message.
-        Err(error) if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            let _ = error.print();
-            return ExitCode::from(2);
-        }
-        Err(error) if error.use_stderr() => return usage(name, &error),
-        Err(help) => {
-            // A closed pipe is not an error.
-            let _ = help.print();
-            return ExitCode::SUCCESS;
-        }
+        Err(error) => return help_or_refuse(&T::command(), error),
     };
-    match run(cli) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            eprintln!("forebay: {failure}");
-            failure.exit_code()
-        }
-    }
+    let code = run(cli).map_or_else(|failure| failure.report(), |()| ExitCode::SUCCESS);
+    signal::die_if_interrupted();
+    code
 }
 
-/// Prints the first lines of clap's message as one; the others are usage and help.
-fn usage(name: &str, error: &clap::Error) -> ExitCode {
-    let text = error.to_string();
-    let lines: Vec<&str> = text
-        .lines()
-        .map(str::trim)
-        .filter(|l| !l.is_empty())
-        .collect();
-    let what = lines
-        .iter()
-        .take_while(|line| !line.starts_with("Usage:") && !line.starts_with("For more"))
-        .map(|line| line.trim_start_matches("error: "))
-        .collect::<Vec<_>>()
-        .join(" ");
-    eprintln!("forebay: {what} (see '{name} --help')");
-    ExitCode::from(2)
+fn help_or_refuse(program: &clap::Command, mut error: clap::Error) -> ExitCode {
+    // Without a subcommand, the help is the message.
+    if error.use_stderr() && error.kind() != ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
+        return Failure::usage(mistakes::line(program, &error)).report();
+    }
+    if program.get_name() == "forebay" && mistakes::called(program).is_empty() {
+        error = groups::grouped(program.clone())
+            .try_get_matches()
+            .err()
+            .unwrap_or(error);
+    }
+    // A closed pipe is not an error.
+    let _ = error.print();
+    ExitCode::from(if error.use_stderr() { 2 } else { 0 })
 }
 
 fn run(cli: Cli) -> Result<(), Failure> {
     let dialer = || certificate::of_command(cli.certificates.clone());
     block_on(async {
         match cli.command {
-            Command::Local(args) => local::run(&dialer()?, args).await,
+            Command::Mount(args) => match Background::enter() {
+                None => background::start(background::command(env::args_os().skip(1))?).await,
+                background => local::run(&dialer()?, args, background).await,
+            },
+            Command::Umount(args) => local::umount::run(&args.mount_point).await,
+            Command::Local(args) => local::run(&dialer()?, args, None).await,
+            Command::Cache(command) => local::cache_command::run(&command),
             Command::Master(args) => daemon::master(&args.config).await,
             Command::Worker(args) => daemon::worker(&args.config).await,
             Command::Fuse(args) => daemon::fuse(&args.config).await,
@@ -170,5 +167,5 @@ fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Fa
     // RocksDB must be closed before the process exits. The timeout covers threads that are stuck in
     // a read from a failed disk.
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
-    result.unwrap_or_else(|| std::process::exit(1))
+    result.unwrap_or_else(|| Err(Failure::silent(1)))
 }

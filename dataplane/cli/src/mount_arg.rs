@@ -1,9 +1,9 @@
 //! `[PATH=]URI` and `[PATH:]KEY=VALUE` of the command line.
 
-use crate::{args::MountArgs, failure::Failure};
+use crate::{args::MountArgs, failure::Failure, home};
 use forebay_types::{MountSpec, Side, SyncPolicy, mount_option::SECONDARY};
 use forebay_ufs_spec::{
-    STORES, local, one_of,
+    STORES, ValueType, advice, local, one_of,
     spelling::{SYNC, normalize, option_key, trailing_blank},
     store_of,
 };
@@ -45,6 +45,9 @@ pub(crate) fn with_options(
             .try_for_each(normalize)
             .map_err(Failure::usage)
     };
+    for mount in mounts.iter_mut().filter(|mount| !mount.uri.contains("://")) {
+        mount.uri = absolute(&mount.uri)?;
+    }
     normalize_all(&mut mounts)?;
     // Options without a path come first, so that those with a path override them.
     let options = options.iter().map(|option| split_option(option));
@@ -129,14 +132,25 @@ fn absolute(uri: &str) -> Result<String, Failure> {
                  use environment variables, credential files or the instance's identity"
             )));
         }
+        if matches!(scheme, "http" | "https") {
+            return Err(Failure::usage(format!(
+                "{scheme}://{authority} is the address of a service: name the bucket, as in s3://BUCKET, and add --option endpoint=URL unless it is at Amazon, Google or Azure"
+            )));
+        }
         return Ok(uri.to_owned());
     }
-    if !uri.starts_with(['/', '.']) {
+    let dir = home::expand(Path::new(uri));
+    if dir.is_relative() && !uri.starts_with('.') {
+        if dir.is_dir() {
+            return Err(Failure::usage(format!(
+                "invalid URI '{uri}': write ./{uri} if that directory is the store; the mount point comes first"
+            )));
+        }
         let forms = STORES.iter().map(|store| store.uri);
         let forms = one_of(forms.chain(["/directory", MountSpec::SCRATCH]));
         return Err(Failure::usage(format!("invalid URI '{uri}': use {forms}")));
     }
-    let path = std::path::absolute(Path::new(uri))
+    let path = std::path::absolute(dir)
         .map_err(|error| Failure::usage(format!("invalid path '{uri}': {error}")))?;
     let path = path.to_str().ok_or_else(|| {
         Failure::usage(format!(
@@ -148,9 +162,9 @@ fn absolute(uri: &str) -> Result<String, Failure> {
 
 fn split_option(text: &str) -> Result<(Option<String>, String, String), Failure> {
     let bad = || {
-        Failure::usage(format!(
-            "invalid option '{text}': use KEY=VALUE or PATH:KEY=VALUE"
-        ))
+        let first = text.split(',').next().unwrap_or(text);
+        let advice = advice::instead_of(first).unwrap_or("use KEY=VALUE or PATH:KEY=VALUE");
+        Failure::usage(format!("invalid option '{text}': {advice}"))
     };
     let (left, value) = text.split_once('=').ok_or_else(bad)?;
     let (path, key) = match left.rsplit_once(':') {
@@ -160,7 +174,26 @@ fn split_option(text: &str) -> Result<(Option<String>, String, String), Failure>
     if key.is_empty() {
         return Err(bad());
     }
-    Ok((path, option_key(key), value.to_owned()))
+    let key = option_key(key);
+    if has_more_options(&key, value) {
+        return Err(Failure::usage(format!(
+            "invalid option '{left}=…': commas do not separate options: repeat --option for each"
+        )));
+    }
+    Ok((path, key, value.to_owned()))
+}
+
+/// Whether a key or value is a list of options, as mount(8) takes them.
+fn has_more_options(key: &str, value: &str) -> bool {
+    let declared = |key: &str| STORES.iter().find_map(|store| store.option(key));
+    // Their values have commas, and any names between them.
+    let is_list =
+        declared(key).is_some_and(|it| matches!(it.value, ValueType::Quotas | ValueType::Form(_)));
+    let is_option = |item: &str| {
+        item.split_once('=')
+            .is_some_and(|(key, _)| key == SYNC || declared(key).is_some())
+    };
+    key.contains(',') || !is_list && value.split(',').skip(1).any(is_option)
 }
 
 #[cfg(test)]

@@ -112,6 +112,9 @@ pub(crate) async fn run(dialer: &Dialer, args: PlaygroundArgs) -> Result<(), Fai
     let mut stop = StopSignals::install()?;
     forebay_service::telemetry::init();
     let mounts = mount_arg::mounts(&args.uris)?;
+    if args.mounts > 0 {
+        crate::local::overlap::check_stores(&mounts, &args.dir)?;
+    }
     if !matches!(args.masters, 1 | 3 | 5) {
         return Err(Failure::usage(format!(
             "invalid value for --masters {}: use 1, 3 or 5",

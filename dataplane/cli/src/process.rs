@@ -10,6 +10,11 @@ pub(crate) const PARENT: &str = "PLAYGROUND_PID";
 /// Sets up logging, limits and the death signal of the parent. Returns the metrics registry.
 pub(crate) fn init() -> Registry {
     forebay_service::telemetry::init();
+    prepare()
+}
+
+/// Like [`init`], for a process that has set up its logging.
+pub(crate) fn prepare() -> Registry {
     forebay_service::limits::raise_open_files();
     if let Some(parent) = std::env::var(PARENT).ok().and_then(|p| p.parse().ok()) {
         // The signal does not cover a parent that died before this call; the check below does.

@@ -21,17 +21,17 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 const PROMOTION_TIMEOUT: Duration = Duration::from_mins(10);
 
 pub(crate) async fn run(dialer: &Dialer, args: &QuorumArgs) -> Result<(), Failure> {
-    let master = Master::new(dialer, args.cluster.masters()?);
+    let master = args.cluster.master_at(dialer, &args.command.mount().path)?;
     match &args.command {
-        QuorumCommand::Status => status(dialer, &master, args.cluster.json).await,
-        QuorumCommand::Add { address } => add(&master, address).await,
-        QuorumCommand::Force => crate::recovery::force_quorum(&master, args.cluster.json).await,
-        QuorumCommand::Remove { id } => {
+        QuorumCommand::Status(_) => status(dialer, &master, args.cluster.json).await,
+        QuorumCommand::Add { address, .. } => add(&master, address).await,
+        QuorumCommand::Force(_) => crate::recovery::force_quorum(&master, args.cluster.json).await,
+        QuorumCommand::Remove { id, .. } => {
             master.remove_master(*id).await?;
             println!("removed master {id}; its data directory can be deleted");
             Ok(())
         }
-        QuorumCommand::Transfer { id } => {
+        QuorumCommand::Transfer { id, .. } => {
             let ask = || {
                 let (mut admin, id) = (master.admin(), *id);
                 async move { admin.transfer(TransferRequest { id }).await }

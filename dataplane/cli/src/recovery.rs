@@ -1,7 +1,7 @@
 //! `forebay recover`, `forebay quorum force` and `forebay release-lost`.
 
 use crate::{
-    args::{ClusterArgs, RecoverArgs},
+    args::{RecoverArgs, ReportArgs},
     failure::Failure,
 };
 use forebay_client::{Master, call::error_of};
@@ -42,14 +42,14 @@ pub(crate) async fn force_quorum(master: &Master, json: bool) -> Result<(), Fail
     Ok(())
 }
 
-pub(crate) async fn release_lost(dialer: &Dialer, args: &ClusterArgs) -> Result<(), Failure> {
-    let master = Master::new(dialer, args.masters()?);
+pub(crate) async fn release_lost(dialer: &Dialer, args: &ReportArgs) -> Result<(), Failure> {
+    let master = args.cluster.master_at(dialer, &args.path)?;
     let ask = || {
         let mut recovery = master.recovery();
         async move { recovery.release_lost(ReleaseLostRequest {}).await }
     };
     master.retrying("release-lost", ask).await?;
-    if args.json {
+    if args.cluster.json {
         println!("{}", json!({ "released": true }));
     } else {
         println!("released: workers delete any scratch files without a name within two hours");

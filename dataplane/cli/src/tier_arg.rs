@@ -54,7 +54,7 @@ pub(crate) fn default_tier(dir: &Path) -> Result<TierSpec, Failure> {
 }
 
 /// Unreadable files count as zero.
-fn disk_usage(dir: &Path) -> u64 {
+pub(crate) fn disk_usage(dir: &Path) -> u64 {
     let Ok(entries) = fs::read_dir(dir) else {
         return 0;
     };

@@ -6,18 +6,19 @@ use crate::{
     output,
     quorum::leader_view,
 };
-use forebay_client::{Error, Master};
+use forebay_client::Error;
 use forebay_proto::v1::{FinishUpgradeRequest, LevelsRequest, LevelsResponse};
 use forebay_rpc::Dialer;
 use forebay_types::Code;
 use serde_json::json;
 
 pub(crate) async fn run(dialer: &Dialer, args: &UpgradeArgs) -> Result<(), Failure> {
-    let master = Master::new(dialer, args.cluster.masters()?);
+    let (UpgradeCommand::Status(mount) | UpgradeCommand::Finish(mount)) = &args.command;
+    let master = args.cluster.master_at(dialer, &mount.path)?;
     // An older follower would not know the call, instead of naming the leader.
     leader_view(&master).await?;
     match args.command {
-        UpgradeCommand::Status => {
+        UpgradeCommand::Status(_) => {
             let ask = || {
                 let mut admin = master.admin();
                 async move { admin.levels(LevelsRequest {}).await }
@@ -25,7 +26,7 @@ pub(crate) async fn run(dialer: &Dialer, args: &UpgradeArgs) -> Result<(), Failu
             let levels = master.retrying("upgrade status", ask).await;
             show(&levels.map_err(explain)?.into_inner(), args.cluster.json);
         }
-        UpgradeCommand::Finish => {
+        UpgradeCommand::Finish(_) => {
             let ask = || {
                 let mut admin = master.admin();
                 async move { admin.finish_upgrade(FinishUpgradeRequest {}).await }

@@ -100,6 +100,33 @@ impl DataDir {
         Ok(())
     }
 
+    /// Whether `path` is the data directory of a daemon of kind `role`.
+    pub fn belongs_to(path: &Path, role: &str) -> bool {
+        matches!(read_as(path, role), Ok(Some(_)))
+    }
+
+    /// Whether a process has `path` open as its data directory.
+    pub fn is_in_use(path: &Path) -> bool {
+        let lock = File::open(path.join(LOCK));
+        lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
+    }
+
+    /// Deletes the directory with the named entries. Its identity goes last, so that an interrupted removal can be
+    /// repeated. The directory stays if it has other entries, or is a mount point.
+    pub fn remove(self, names: &[&str]) -> io::Result<()> {
+        for name in names.iter().chain(&[IDENTITY_DRAFT, IDENTITY, LOCK]) {
+            let path = self.path.join(name);
+            match path.symlink_metadata() {
+                Ok(found) if found.is_dir() => fs::remove_dir_all(path)?,
+                Ok(_) => fs::remove_file(path)?,
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let _stays = fs::remove_dir(&self.path);
+        Ok(())
+    }
+
     /// Makes versions that do not know `level` refuse the directory.
     pub fn require(&self, level: Level) -> Result<(), ConfigError> {
         let mut identity = self.identity.lock();

@@ -22,6 +22,8 @@ pub struct Mount {
     pub root: PathBuf,
     /// Options of the mount, not of the file system, such as `ro,noexec`.
     pub options: String,
+    /// The type of the file system, such as `ext4`.
+    pub kind: String,
 }
 
 /// All mounts, later ones above earlier ones.
@@ -44,6 +46,11 @@ impl MountTable {
 
     pub fn points(&self) -> impl Iterator<Item = &Path> {
         self.0.iter().map(|mount| &*mount.point)
+    }
+
+    /// The mounts with this type of file system.
+    pub fn of_kind(&self, kind: &str) -> impl Iterator<Item = &Mount> {
+        self.0.iter().filter(move |mount| mount.kind == kind)
     }
 
     /// Whether `device` is mounted anywhere but at `point`.
@@ -84,6 +91,7 @@ fn parse_line(line: &[u8]) -> Option<Mount> {
         root: path(fields.next()?),
         point: path(fields.next()?),
         options: text(fields.next()?)?,
+        kind: text(fields.skip_while(|field| *field != b"-").nth(1)?)?,
     })
 }
 
@@ -123,6 +131,7 @@ mod tests {
         let top = table.at(Path::new("/a b")).unwrap();
         assert_eq!(top.device, Device("0:51".into()));
         assert_eq!(top.options, "rw,noexec");
+        assert_eq!(table.of_kind("fuse.forebay").count(), 1);
         assert_eq!(table.at(Path::new("/a")), None);
         assert!(table.elsewhere(&Device("0:50".into()), Path::new("/c")));
         assert!(!table.elsewhere(&Device("0:51".into()), Path::new("/a b")));

@@ -14,15 +14,26 @@ const AUDIT: &str = "audit=info";
 /// Sets up logging: `FOREBAY_LOG` sets the filter (default `info`), `FOREBAY_LOG_FORMAT=json` the
 /// format. Further calls have no effect.
 pub fn init() {
-    let wanted = std::env::var("FOREBAY_LOG").unwrap_or_else(|_| "info".to_owned());
+    init_with("info", io::stderr().is_terminal());
+}
+
+/// Whether each line of the log is a JSON object.
+pub fn is_json() -> bool {
+    std::env::var("FOREBAY_LOG_FORMAT").is_ok_and(|format| format == "json")
+}
+
+/// Like [`init`], with the filter that applies without `FOREBAY_LOG`.
+pub fn init_with(default_filter: &str, has_colors: bool) {
+    let wanted = std::env::var("FOREBAY_LOG").unwrap_or_else(|_| default_filter.to_owned());
     let (filter, complaint) = filter(&wanted);
-    let json = std::env::var("FOREBAY_LOG_FORMAT").is_ok_and(|format| format == "json");
     let builder = fmt()
         .with_env_filter(filter)
         .with_writer(io::stderr)
-        .with_ansi(io::stderr().is_terminal());
+        // It would report a full disk on standard error, too, and panic.
+        .log_internal_errors(false)
+        .with_ansi(has_colors);
     // Fails only if logging is already set up, for example by a test harness.
-    let _ = if json {
+    let _ = if is_json() {
         builder.json().try_init()
     } else {
         builder.try_init()

@@ -180,7 +180,12 @@ fn an_interrupted_load_goes_on_where_it_stopped() {
     });
     load.signal(Signal::INT);
     let status = load.wait(Duration::from_secs(10)).unwrap();
-    assert_eq!(status.code(), Some(1), "{}", load.stderr());
+    assert_eq!(
+        std::os::unix::process::ExitStatusExt::signal(&status),
+        Some(Signal::INT.as_raw()),
+        "{}",
+        load.stderr()
+    );
     assert!(
         load.stderr().contains("run the same command again"),
         "{}",

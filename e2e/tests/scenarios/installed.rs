@@ -48,6 +48,10 @@ fn assert_is_complete(prefix: &Path) {
         let sections = run(Command::new("readelf").arg("--sections").arg(&program));
         assert!(!sections.contains(".symtab") && !sections.contains(".debug_info"));
     }
+    for helper in ["mount.forebay", "mount.fuse.forebay", "umount.fuse.forebay"] {
+        let help = run(Command::new(prefix.join("sbin").join(helper)).arg("--help"));
+        assert!(help.contains("mount(8)"), "{help}");
+    }
     let complete = "source \"$0\"; COMP_WORDS=(forebay loc) COMP_CWORD=1; _forebay forebay loc forebay; echo $COMPREPLY";
     let completions = prefix.join("share/bash-completion/completions/forebay");
     assert_eq!(

@@ -29,6 +29,7 @@ mod odd_keys;
 mod old_kernel;
 mod one_cache;
 mod one_file;
+mod one_machine;
 mod outage;
 mod overwritten;
 mod passthrough;

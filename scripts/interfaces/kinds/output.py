@@ -63,6 +63,8 @@ def extract(tree: Tree) -> Facts:
         administration(cluster, commands)
         if "forebay drain" in commands:
             jobs(cluster)
+        if "forebay cache list" in commands:
+            caches(cluster)
     if others := commands - cluster.printed.keys() - {f"forebay {name}" for name in NOT_RUN}:
         raise GenerationError(f"`{min(others)}` takes --json: run it in {__file__}")
     return shapes(cluster.printed)
@@ -157,6 +159,13 @@ def administration(cluster: Playground, commands: set[str]) -> None:
         # A master that stops in order compacts its journal, which leaves nothing to dump.
         os.kill(master["pid"], signal.SIGKILL)
     cluster.run("journal dump", cluster.directory / "alone/master-0")
+
+
+def caches(cluster: Playground) -> None:
+    point = cluster.directory / "local"
+    point.mkdir()
+    with cluster.daemon("local", point, cluster.directory / "data"):
+        cluster.run("cache list")
 
 
 def jobs(cluster: Playground) -> None:

@@ -122,6 +122,80 @@ pub fn foreign_path(dir: &Path) -> io::Result<Option<PathBuf>> {
     find(dir, &[], is_tier(dir))
 }
 
+/// The files of a tier that exist nowhere else.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct OnlyCopies {
+    /// Dirty and unsent files.
+    pub dirty: u64,
+    pub scratch: u64,
+}
+
+/// Counts them by their names, so the tier need not be open.
+pub fn only_copies(dir: &Path) -> io::Result<OnlyCopies> {
+    let count = |folder: &str| {
+        let entries = match fs::read_dir(dir.join(folder)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
+            entries => entries?,
+        };
+        let mut count = 0;
+        for entry in entries {
+            let name = entry?.file_name();
+            let name = name.to_string_lossy();
+            let is_record = matches!(name.split_once('.'), Some((_, RECORD | NEXT_RECORD)));
+            count += u64::from(is_own(&[folder, &name]) && !is_record);
+        }
+        io::Result::Ok(count)
+    };
+    Ok(OnlyCopies {
+        dirty: count(DIRTY)? + count(PENDING)? + count(UNSENT)?,
+        scratch: count(SCRATCH)?,
+    })
+}
+
+/// The directories in which a tier keeps contents.
+pub fn folders(dir: &Path) -> impl Iterator<Item = PathBuf> {
+    [FILES, DIRTY, PENDING, UNSENT, SCRATCH]
+        .into_iter()
+        .map(|name| dir.join(name))
+}
+
+/// Keeps workers from opening a tier while the result exists. `WouldBlock`: one has it open.
+pub fn lock(dir: &Path) -> io::Result<fs::File> {
+    let path = dir.join(IDENTITY);
+    let file = fs::File::options().append(true).create(true).open(path)?;
+    file.try_lock()?;
+    Ok(file)
+}
+
+/// Deletes what a tier has created, and its directory if nothing else is in it. `_lock` is that of [`lock`].
+pub fn remove(dir: &Path, _lock: fs::File) -> io::Result<()> {
+    fn empty(dir: &Path, above: &[&str]) -> io::Result<()> {
+        for entry in fs::read_dir(dir)? {
+            let entry = entry?;
+            let name = entry.file_name();
+            let name = name.to_string_lossy();
+            let path = [above, &[&name]].concat();
+            if !is_own(&path) || path == [IDENTITY] {
+                continue;
+            }
+            if entry.file_type()?.is_dir() {
+                empty(&entry.path(), &path)?;
+                let _has_other_files = fs::remove_dir(entry.path());
+            } else if !matches!(
+                path[..],
+                [FILES | DIRTY | PENDING | UNSENT | SCRATCH | UPLOADS]
+            ) {
+                fs::remove_file(entry.path())?;
+            }
+        }
+        Ok(())
+    }
+    empty(dir, &[])?;
+    fs::remove_file(dir.join(IDENTITY))?;
+    let _has_other_files = fs::remove_dir(dir);
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -46,9 +46,9 @@ pub(crate) enum FsCommand {
     Retry(RetryArgs),
     /// Delete unsent files for good (see 'problems')
     Discard(DiscardArgs),
-    /// Upload a local file to a writable mount; needs --master
+    /// Upload a local file to a writable mount
     Put(PutArgs),
-    /// Create a directory in a writable mount; needs --master
+    /// Create a directory in a writable mount
     Mkdir(MkdirArgs),
     /// Copy a file or directory, also to another mount; the workers copy and verify it
     Cp(CopyArgs),
@@ -56,13 +56,13 @@ pub(crate) enum FsCommand {
     Mv(CopyArgs),
     /// Move files between the two stores of a mount now, as its options say
     Move(MoveArgs),
-    /// Delete a file or directory, in the under store too; needs --master
+    /// Delete a file or directory, in the under store too
     Rm(RmArgs),
     /// List the mount table of the cluster
     Mounts(PathArgs),
-    /// Mount an under store in the cluster's tree, or replace the one at PATH; needs --master
+    /// Mount an under store in the cluster's tree, or replace the one at PATH
     Mount(FsMountArgs),
-    /// Remove a mount that 'forebay fs mount' created; needs --master
+    /// Remove a mount that 'forebay fs mount' created
     Unmount(FsUnmountArgs),
 }
 
@@ -76,7 +76,7 @@ pub(crate) struct PathArgs {
 #[derive(Args)]
 #[command(after_help = store_help::options())]
 pub(crate) struct FsMountArgs {
-    /// Path in the cluster's tree
+    /// Path inside a mount, or path in the cluster's tree with --master
     pub(crate) path: String,
     #[arg(help = store_help::cluster_uri())]
     pub(crate) uri: String,
@@ -89,13 +89,13 @@ pub(crate) struct FsMountArgs {
 pub(crate) struct PutArgs {
     /// Local file, or - for standard input
     pub(crate) source: PathBuf,
-    /// Path in the cluster's tree: a file to create or replace, or a directory to put it into
+    /// File to create or replace, or directory to put it into: inside a mount, or in the cluster's tree with --master
     pub(crate) target: OsString,
 }
 
 #[derive(Args)]
 pub(crate) struct MkdirArgs {
-    /// Path in the cluster's tree
+    /// Path inside a mount, or path in the cluster's tree with --master
     pub(crate) path: OsString,
     /// Create missing directories above it, and accept one that exists
     #[arg(long, short)]
@@ -134,7 +134,7 @@ pub(crate) struct MoveArgs {
 
 #[derive(Args)]
 pub(crate) struct RmArgs {
-    /// Path in the cluster's tree
+    /// Path inside a mount, or path in the cluster's tree with --master
     pub(crate) path: OsString,
     /// Delete everything below a directory, too
     #[arg(long, short)]
@@ -143,7 +143,7 @@ pub(crate) struct RmArgs {
 
 #[derive(Args)]
 pub(crate) struct FsUnmountArgs {
-    /// Path in the cluster's tree
+    /// Path inside a mount, or path in the cluster's tree with --master
     pub(crate) path: String,
     /// Give up files that the under store does not have yet; workers keep them in unsent/ for a week
     #[arg(long)]

@@ -3,8 +3,11 @@
 mod bench;
 mod console;
 mod fs;
+pub(crate) mod groups;
+mod local;
+pub(crate) mod mistakes;
 
-pub(crate) use {bench::*, console::*, fs::*};
+pub(crate) use {bench::*, console::*, fs::*, local::*};
 
 use crate::{
     manual::{CompletionsArgs, ManArgs},
@@ -12,7 +15,7 @@ use crate::{
 };
 use clap::{Args, Parser, Subcommand};
 use forebay_types::{Addresses, ByteSize};
-use std::{ffi::OsString, net::SocketAddr, path::PathBuf};
+use std::{ffi::OsString, path::PathBuf};
 
 /// Distributed cache that serves remote data as a local directory
 #[derive(Parser)]
@@ -33,11 +36,21 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-// In the order of `forebay --help`: what people type first, daemons last.
+// `groups` orders them for `forebay --help`.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Mount buckets or directories on this machine, with everything in one process
+    /// Mount buckets or directories on this machine, and go on in the background
+    #[command(after_help = local_help("mount"))]
+    Mount(LocalArgs),
+    /// Unmount a directory, and wait until its dirty files are uploaded
+    #[command(alias = "unmount")]
+    Umount(UmountArgs),
+    /// Mount buckets or directories on this machine, and stay in the foreground
+    #[command(after_help = local_help("local"))]
     Local(LocalArgs),
+    /// List or remove the caches of this machine's mounts
+    #[command(subcommand)]
+    Cache(CacheCommand),
     /// Check this machine, buckets and masters, or a Kubernetes cluster, and name remedies
     Doctor(DoctorArgs),
     /// Inspect files and manage the cache
@@ -56,7 +69,7 @@ pub(crate) enum Command {
     Usage(Direct<UsageArgs>),
     /// List or cancel loads, warm-ups, renames and other long work
     Jobs(JobsArgs),
-    /// Copy the cached files of a worker to the others, before it is removed; needs --master
+    /// Copy the cached files of a worker to the others, before it is removed
     ///
     /// The worker keeps serving, and nothing is deleted. For an hour, the files that it caches later
     /// are copied, too. On Kubernetes, a cordon or the taint of an autoscaler does the same.
@@ -69,7 +82,7 @@ pub(crate) enum Command {
     Upgrade(UpgradeArgs),
     /// Back up the metadata of a running cluster, incrementally
     Backup(BackupArgs),
-    /// Create a master's data directory from a backup
+    /// Create the data directory of a master, or of a mount on this machine, from a backup
     Restore(RestoreArgs),
     /// Create a master's data directory for a cluster that has lost its metadata and has no backup
     Recover(RecoverArgs),
@@ -77,7 +90,7 @@ pub(crate) enum Command {
     ///
     /// Scratch files without a name are deleted, dirty files without a mount become unsent files,
     /// earlier backups expire, and restored moves delete their sources again.
-    ReleaseLost(ClusterArgs),
+    ReleaseLost(ReportArgs),
     /// Inspect the journal of a stopped master
     Journal(JournalArgs),
     /// Benchmark a running cluster
@@ -125,6 +138,8 @@ pub(crate) struct BackupArgs {
     /// Directory of the backup, created if missing; an existing backup is updated
     #[arg(value_name = "DIR")]
     pub(crate) dir: PathBuf,
+    #[command(flatten)]
+    pub(crate) mount: InMount,
 }
 
 #[derive(Args)]
@@ -165,9 +180,15 @@ pub(crate) struct RestoreArgs {
     /// Directory of the backup
     #[arg(value_name = "DIR")]
     pub(crate) dir: PathBuf,
-    /// Configuration of the master to restore, a TOML file; its data directory must be empty
-    #[arg(long, value_name = "FILE")]
-    pub(crate) config: PathBuf,
+    /// Mount point of the 'forebay mount' or 'forebay local' to restore
+    #[arg(value_name = "MOUNTPOINT")]
+    pub(crate) mount_point: Option<PathBuf>,
+    /// Its data directory, if it is not the default one
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data_dir: Option<PathBuf>,
+    /// Configuration of the master or of the mount to restore, a TOML file; it must have no metadata yet
+    #[arg(long, value_name = "FILE", required_unless_present_any = ["mount_point", "data_dir"])]
+    pub(crate) config: Option<PathBuf>,
 }
 
 #[derive(Args)]
@@ -219,7 +240,7 @@ pub(crate) struct QuorumArgs {
 #[derive(Subcommand)]
 pub(crate) enum QuorumCommand {
     /// Show the leader, the followers and how far they lag behind
-    Status,
+    Status(InMount),
     /// Add a master and wait until it is a voter
     ///
     /// Needed only for a master whose configuration has 'join'. Masters that are configured with
@@ -228,24 +249,42 @@ pub(crate) enum QuorumCommand {
         /// Address of the new master: host:port or unix:/path
         #[arg(value_name = "ADDRESS")]
         address: forebay_types::Address,
+        #[command(flatten)]
+        mount: InMount,
     },
     /// Remove a master permanently; a leader hands over first
     Remove {
         /// ID of the master, see 'forebay quorum status'
         #[arg(value_name = "ID")]
         id: u64,
+        #[command(flatten)]
+        mount: InMount,
     },
     /// Go on from the only master that has kept its disk
     ///
     /// Give the address of that master alone. All others must run with empty data directories, and
     /// then join it. Changes that had not reached it are lost.
-    Force,
+    Force(InMount),
     /// Transfer leadership to a master
     Transfer {
         /// ID of the master, see 'forebay quorum status'
         #[arg(value_name = "ID")]
         id: u64,
+        #[command(flatten)]
+        mount: InMount,
     },
+}
+
+impl QuorumCommand {
+    pub(crate) fn mount(&self) -> &InMount {
+        match self {
+            QuorumCommand::Status(mount)
+            | QuorumCommand::Force(mount)
+            | QuorumCommand::Add { mount, .. }
+            | QuorumCommand::Remove { mount, .. }
+            | QuorumCommand::Transfer { mount, .. } => mount,
+        }
+    }
 }
 
 #[derive(Args)]
@@ -259,12 +298,12 @@ pub(crate) struct UpgradeArgs {
 #[derive(Subcommand)]
 pub(crate) enum UpgradeCommand {
     /// Show the feature level of the cluster, and the highest one that each process knows
-    Status,
+    Status(InMount),
     /// Raise the feature level to the highest one; a rollback is then no longer possible
     ///
     /// Fails while a master, a live worker or a FUSE host does not know that level. The first use
     /// of a new feature raises the level, too.
-    Finish,
+    Finish(InMount),
 }
 
 #[derive(Args)]
@@ -281,65 +320,6 @@ pub(crate) struct MountArgs {
     /// Option such as region=eu-central-1, for all mounts or the one at PATH. Repeatable
     #[arg(long = "option", short = 'o', value_name = "[PATH:]KEY=VALUE")]
     pub(crate) options: Vec<String>,
-}
-
-#[derive(Args)]
-#[command(after_help = format!("\
-Examples:
-  forebay local /tmp/data s3://bucket/prefix --option region=eu-central-1
-  forebay local /tmp/data s3://bucket models=gs://models --tier SSD=/mnt/nvme/forebay:500GiB
-  forebay local events=s3://bucket/events --s3 127.0.0.1:9000
-
-{}", store_help::options()))]
-pub(crate) struct LocalArgs {
-    /// Empty directory to mount on; optional with --s3
-    #[arg(value_name = "MOUNTPOINT", required_unless_present = "config")]
-    pub(crate) mount_point: Option<PathBuf>,
-    #[command(flatten)]
-    pub(crate) mounts: MountArgs,
-    /// Directory for metadata and cache [default: below ~/.cache/forebay]
-    #[arg(long, value_name = "DIR")]
-    pub(crate) data_dir: Option<PathBuf>,
-    /// Cache tier: MEM, SSD or HDD. Repeatable [default: half of the free disk, at most 64GiB]
-    #[arg(long = "tier", value_name = "MEDIUM=DIR:SIZE")]
-    pub(crate) tiers: Vec<String>,
-    /// Memory budget for metadata and read-ahead [default: 512MiB]
-    #[arg(long, value_name = "SIZE")]
-    pub(crate) memory: Option<ByteSize>,
-    /// Address to serve /metrics, /healthz and /readyz on [default: none]
-    #[arg(long, value_name = "HOST:PORT")]
-    pub(crate) http: Option<SocketAddr>,
-    /// Address to serve the S3 protocol on; top-level directories are buckets [default: none]
-    #[arg(long, value_name = "HOST:PORT", value_parser = listen_address)]
-    pub(crate) s3: Option<SocketAddr>,
-    /// Address on which mounts with events=webhook receive events [default: none]
-    #[arg(long, value_name = "HOST:PORT", value_parser = listen_address)]
-    pub(crate) webhook_listen: Option<SocketAddr>,
-    /// File with the token that senders of events must show [default: $FOREBAY_WEBHOOK_TOKEN]
-    #[arg(long, value_name = "FILE")]
-    pub(crate) webhook_token_file: Option<PathBuf>,
-    /// Allow other users to read the mount
-    #[arg(long)]
-    pub(crate) allow_other: bool,
-    /// In a virtual machine, keep idle cores from halting while many requests arrive; needs root
-    #[arg(long)]
-    pub(crate) keep_cores_awake: bool,
-    /// TOML file with the same settings; the command line overrides it
-    #[arg(long, value_name = "FILE")]
-    pub(crate) config: Option<PathBuf>,
-}
-
-/// Also takes a URL, `localhost`, and a port alone, which is one of the loopback interface.
-fn listen_address(text: &str) -> Result<SocketAddr, String> {
-    let text = text.trim_start_matches("http://").trim_end_matches('/');
-    let port = text
-        .trim_start_matches("localhost")
-        .trim_start_matches(':')
-        .parse::<u16>();
-    let address = port
-        .map(|port| ([127, 0, 0, 1], port).into())
-        .or_else(|_| text.parse());
-    address.map_err(|_| "use an IP address and a port, such as 127.0.0.1:9000".to_owned())
 }
 
 #[derive(Args)]
@@ -384,6 +364,13 @@ pub(crate) struct ClusterArgs {
 }
 
 #[derive(Args)]
+pub(crate) struct InMount {
+    /// Any path inside a mount of the cluster
+    #[arg(default_value = ".")]
+    pub(crate) path: OsString,
+}
+
+#[derive(Args)]
 pub(crate) struct ReportArgs {
     #[command(flatten)]
     pub(crate) cluster: ClusterArgs,
@@ -425,4 +412,6 @@ pub(crate) struct DrainArgs {
     /// Node of the worker, or its ID or address as in 'forebay report'
     #[arg(value_name = "NODE")]
     pub(crate) worker: String,
+    #[command(flatten)]
+    pub(crate) mount: InMount,
 }

@@ -31,14 +31,15 @@ pub(crate) async fn run(
     cluster: &ClusterArgs,
     args: &MetaBenchArgs,
 ) -> Result<(), Failure> {
-    let address = cluster.masters()?;
+    let found = cluster.master_at(dialer, ".".as_ref())?;
+    let address = found.addresses();
     let limit = args
         .duration
         .as_deref()
         .map(duration_arg::parse)
         .transpose()?;
     let acked = Acked::create(args.acked.as_deref())?;
-    let mut stop = StopSignals::install()?;
+    let mut stop = StopSignals::for_command()?;
     let master = if args.spread_reads {
         Master::spreading_reads(dialer, address)
     } else {

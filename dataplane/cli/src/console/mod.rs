@@ -69,13 +69,15 @@ async fn until_stopped(
     subject: &str,
     json: bool,
 ) -> Result<(), Failure> {
-    let mut stop = StopSignals::install()?;
+    let is_endless = matches!(command, ConsoleCommand::Ui(_) | ConsoleCommand::Top(_));
+    let mut stop = if is_endless {
+        StopSignals::install()?
+    } else {
+        StopSignals::for_command()?
+    };
     tokio::select! {
         done = Box::pin(async { run(client.await?, command, subject, json).await }) => done,
-        () = stop.wait() => match command {
-            ConsoleCommand::Ui(_) | ConsoleCommand::Top(_) => Ok(()),
-            _ => Err(Failure::run("interrupted")),
-        },
+        () = stop.wait() => if is_endless { Ok(()) } else { Err(Failure::run("interrupted")) },
     }
 }
 

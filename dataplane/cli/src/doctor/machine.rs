@@ -1,10 +1,10 @@
 //! Checks what a mount on this machine needs.
 
-use super::{Finding, Verdict, finding, has_passthrough};
+use super::{Finding, Verdict, finding, has_passthrough, mounts};
 use crate::{args::DoctorArgs, default_dir, failure::Failure, mount_arg, output, quorum};
 use forebay_client::Master;
 use forebay_rpc::Dialer;
-use forebay_types::{Addresses, MountSpec};
+use forebay_types::MountSpec;
 use forebay_ufs::Depth;
 use futures::{TryStreamExt, future::ready};
 use rustix::{
@@ -19,6 +19,9 @@ const OVERLAYFS: i64 = 0x794c_7630;
 
 /// Less free space than this makes a poor cache.
 const LITTLE_SPACE: u64 = 10 << 30;
+
+/// With less free space than this, masters soon refuse changes.
+const NO_SPACE: u64 = 64 << 20;
 
 /// How long a store or the masters may take to respond.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -35,8 +38,15 @@ pub(super) async fn check(dialer: &Dialer, args: &DoctorArgs) -> Result<Vec<Find
         findings.push(store(mount).await);
     }
     if let Some(addresses) = &args.cluster.master {
-        findings.push(masters(dialer, addresses).await);
+        let master = Master::new(dialer, addresses);
+        let quorum = masters(&master).await;
+        let has_leader = quorum.verdict == Verdict::Ok;
+        findings.push(quorum);
+        if has_leader {
+            findings.extend(mounts::disks(&master, "disks").await);
+        }
     }
+    findings.extend(mounts::check(dialer).await?);
     Ok(findings)
 }
 
@@ -90,6 +100,12 @@ fn cache(root: &Path) -> Finding {
         }
     };
     let free = disk.f_bavail * disk.f_frsize;
+    if free < NO_SPACE {
+        let text = format!(
+            "the disk of {shown} is full: free space, or choose another disk with --data-dir"
+        );
+        return finding("cache", Verdict::Problem, text);
+    }
     if kind == OVERLAYFS {
         let text = format!(
             "{shown} is on overlayfs, so reads are slower: choose a volume with --tier SSD=DIR:SIZE"
@@ -141,9 +157,9 @@ async fn store(mount: &MountSpec) -> Finding {
     }
 }
 
-async fn masters(dialer: &Dialer, addresses: &Addresses) -> Finding {
-    let master = Master::new(dialer, addresses);
-    match timeout(PATIENCE, quorum::leader_view(&master)).await {
+async fn masters(master: &Master) -> Finding {
+    let addresses = master.addresses();
+    match timeout(PATIENCE, quorum::leader_view(master)).await {
         Ok(Ok(quorum)) => {
             let leader = quorum.members.iter().find(|m| m.node == quorum.leader);
             let leader = leader.map_or("unknown", |member| member.address.as_str());

@@ -2,6 +2,7 @@
 
 mod kubernetes;
 mod machine;
+mod mounts;
 
 use crate::{args::DoctorArgs, failure::Failure, output};
 use forebay_rpc::Dialer;

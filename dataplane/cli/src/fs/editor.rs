@@ -1,15 +1,12 @@
-//! What the subcommands share that change the tree. Most need `--master`: inside a mount, `cp`, `mv`, `rm` and
-//! `mkdir` do the same, and also see the files that the under store does not have yet.
+//! What the subcommands share that change the tree.
 
 use crate::{
-    args::ClusterArgs,
     cluster::{join, shown},
     failure::Failure,
 };
 use bytes::Bytes;
 use forebay_client::{Master, Session, TopologyCache};
 use forebay_proto::v1::DirtyRequest;
-use forebay_rpc::Dialer;
 use forebay_types::{Access, Attr, FileKind, Name, Op};
 use forebay_vfs::Namespace;
 use std::{ffi::OsStr, fmt::Display, os::unix::ffi::OsStrExt, path::Path};
@@ -56,10 +53,6 @@ impl Entry {
 }
 
 impl Editor {
-    pub(super) async fn open(dialer: &Dialer, cluster: &ClusterArgs) -> Result<Editor, Failure> {
-        Editor::of(Master::new(dialer, cluster.masters()?)).await
-    }
-
     pub(super) async fn of(master: Master) -> Result<Editor, Failure> {
         let session = Session::open(&master, "forebay fs").await?;
         Ok(Editor {

@@ -48,7 +48,7 @@ async fn load(
         Glob::new(glob)
             .map_err(|error| Failure::usage(format!("invalid glob '{glob}': {}", error.kind())))?;
     }
-    let mut stop = StopSignals::install()?;
+    let mut stop = StopSignals::for_command()?;
     let started = Instant::now();
     let mut progress = start(target, args, list).await?;
     let mut view = View::new(json);

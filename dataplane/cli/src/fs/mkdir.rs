@@ -1,12 +1,21 @@
 //! `forebay fs mkdir`.
 
-use super::editor::Editor;
+use super::editing::Editing;
 use crate::{args::MkdirArgs, failure::Failure};
 use forebay_types::Op;
 use std::path::Path;
 
-pub(super) async fn run(editor: &Editor, args: &MkdirArgs) -> Result<(), Failure> {
-    let path = Path::new(&args.path);
+pub(super) async fn run(editing: &Editing, args: &MkdirArgs) -> Result<(), Failure> {
+    let local = Path::new(&args.path);
+    if args.parents && editing.is_in_mount && local.is_dir() {
+        return Ok(());
+    }
+    editing.change(local, create(editing, args)).await
+}
+
+async fn create(editing: &Editing, args: &MkdirArgs) -> Result<(), Failure> {
+    let editor = &editing.editor;
+    let path = Path::new(&editing.path);
     let mut paths = vec![path];
     if args.parents {
         paths.extend(

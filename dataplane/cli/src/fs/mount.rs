@@ -2,12 +2,15 @@
 
 use crate::{
     args::{ClusterArgs, FsMountArgs, FsUnmountArgs, MountArgs},
+    cluster::{Target, masters_of},
     failure::Failure,
     freezing::await_frozen,
+    local::{overlap::check_stores, umount::KIND},
     mount_arg,
 };
 use forebay_client::{Error, Master};
 use forebay_rpc::Dialer;
+use forebay_service::mount_table::MountTable;
 use forebay_types::{Code, MountId};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -19,20 +22,45 @@ const WORKERS_WAIT: Duration = Duration::from_mins(1);
 /// … and how often the masters are asked.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The masters, and the path in their tree.
+fn find(dialer: &Dialer, cluster: &ClusterArgs, path: &str) -> Result<(Master, String), Failure> {
+    if let Some(addresses) = &cluster.master {
+        return Ok((Master::new(dialer, addresses), mount_arg::tree_path(path)?));
+    }
+    let target = Target::find(dialer, None, path.as_ref())?;
+    let path = mount_arg::tree_path(&String::from_utf8_lossy(&target.path))?;
+    Ok((target.master, path))
+}
+
 /// Does nothing if an equal mount exists.
 pub(crate) async fn mount(
     dialer: &Dialer,
     cluster: &ClusterArgs,
     args: &FsMountArgs,
 ) -> Result<(), Failure> {
-    let master = Master::new(dialer, cluster.masters()?);
-    let path = mount_arg::tree_path(&args.path)?;
+    let (master, path) = find(dialer, cluster, &args.path)?;
     let wanted = MountArgs {
         uris: vec![format!("{path}={}", args.uri)],
         options: args.options.clone(),
     };
-    for spec in mount_arg::mounts(&wanted)? {
-        await_effect(&master, master.mount(&spec).await?).await?;
+    let specs = mount_arg::mounts(&wanted)?;
+    for mount in MountTable::read()?.of_kind(KIND) {
+        // Only a mount inside the store is asked for its cluster, because others may hang.
+        if let Err(refusal) = check_stores(&specs, &mount.point)
+            && masters_of(&mount.point).is_ok_and(|its| its == *master.addresses())
+        {
+            return Err(refusal);
+        }
+    }
+    for spec in specs {
+        let id = master
+            .mount(&spec)
+            .await
+            .map_err(|error| match error.code {
+                Code::InvalidArgument => Failure::usage(error.to_string()),
+                _ => error.into(),
+            })?;
+        await_effect(&master, id).await?;
         await_frozen(&master, &spec).await?;
     }
     Ok(())
@@ -74,8 +102,7 @@ pub(crate) async fn unmount(
     cluster: &ClusterArgs,
     args: &FsUnmountArgs,
 ) -> Result<(), Failure> {
-    let master = Master::new(dialer, cluster.masters()?);
-    let path = mount_arg::tree_path(&args.path)?;
+    let (master, path) = find(dialer, cluster, &args.path)?;
     master.unmount(&path, args.force).await?;
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! `forebay fs put`.
 
-use super::editor::Editor;
+use super::editing::Editing;
 use crate::{args::PutArgs, failure::Failure};
 use forebay_client::{ReadAhead, RemoteReader};
 use forebay_rpc::Dialer;
@@ -10,6 +10,7 @@ use std::{
     fs::File,
     io::{self, Read},
     os::fd::AsFd,
+    path::PathBuf,
     sync::Arc,
     thread,
 };
@@ -19,7 +20,16 @@ use tokio::sync::mpsc;
 const PIECE: u64 = 256 << 10;
 
 /// Sends the file to a worker, and returns when the under store has it, whatever the write mode of the mount.
-pub(super) async fn run(dialer: &Dialer, editor: &Editor, args: &PutArgs) -> Result<(), Failure> {
+pub(super) async fn run(dialer: &Dialer, editing: &Editing, args: &PutArgs) -> Result<(), Failure> {
+    let mut local = PathBuf::from(&args.target);
+    if editing.is_in_mount && local.is_dir() {
+        local.extend(args.source.file_name());
+    }
+    editing.change(&local, upload(dialer, editing, args)).await
+}
+
+async fn upload(dialer: &Dialer, editing: &Editing, args: &PutArgs) -> Result<(), Failure> {
+    let editor = &editing.editor;
     let unreadable = |error| Failure::run(format!("{}: {error}", args.source.display()));
     let (source, name) = if args.source.as_os_str() == "-" {
         (io::stdin().as_fd().try_clone_to_owned()?.into(), None)
@@ -29,7 +39,7 @@ pub(super) async fn run(dialer: &Dialer, editor: &Editor, args: &PutArgs) -> Res
             args.source.file_name(),
         )
     };
-    let entry = editor.destination(&args.target, name).await?;
+    let entry = editor.destination(&editing.path, name).await?;
     let remote = RemoteReader::new(dialer, editor.master.addresses(), &ReadAhead::new(0));
     let vfs = Vfs::new(editor.namespace.clone(), None, Arc::new(remote));
     let (volume, failed) = (Volume::new(Arc::new(vfs), None, None), |error| {

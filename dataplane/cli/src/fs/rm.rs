@@ -1,21 +1,45 @@
 //! `forebay fs rm`.
 
-use super::editor::{Editor, Entry};
-use crate::{args::RmArgs, cluster::join, failure::Failure};
-use forebay_types::Op;
+use super::{
+    editing::Editing,
+    editor::{Editor, Entry},
+    mv::is_link,
+};
+use crate::{
+    args::{ClusterArgs, RmArgs},
+    cluster::join,
+    failure::Failure,
+};
+use forebay_rpc::Dialer;
+use forebay_types::{Name, Op};
 use futures::{StreamExt, TryStreamExt, stream};
-use std::path::Path;
+use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _, path::Path};
 
 /// Files that are deleted at the same time.
 const AT_ONCE: usize = 64;
 
-pub(super) async fn run(editor: &Editor, args: &RmArgs) -> Result<(), Failure> {
-    let entry = editor.entry(Path::new(&args.path)).await?;
-    editor.check_movable(&entry).await?;
-    if args.recursive && entry.is_directory() {
-        empty(editor, &entry, AT_ONCE).await?;
+pub(super) async fn run(
+    dialer: &Dialer,
+    cluster: &ClusterArgs,
+    args: &RmArgs,
+) -> Result<(), Failure> {
+    let mut typed = args.path.clone();
+    // A symbolic link is removed itself, never what it points to.
+    if cluster.master.is_none() && is_link(&typed) {
+        typed = Path::new(&typed).components().as_path().into();
+        typed.push(OsStr::from_bytes(Name::LINK_SUFFIX));
     }
-    remove(editor, entry).await
+    let editing = Editing::open(dialer, cluster, &typed).await?;
+    let editor = &editing.editor;
+    let entry = editor.entry(Path::new(&editing.path)).await?;
+    editor.check_movable(&entry).await?;
+    let removed = async {
+        if args.recursive && entry.is_directory() {
+            empty(editor, &entry, AT_ONCE).await?;
+        }
+        remove(editor, entry).await
+    };
+    editing.change(Path::new(&args.path), removed).await
 }
 
 async fn remove(editor: &Editor, entry: Entry) -> Result<(), Failure> {

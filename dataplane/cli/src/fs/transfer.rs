@@ -11,7 +11,9 @@ pub(super) async fn follow(
     json: bool,
     mut ask: impl AsyncFnMut() -> Result<Job, Failure>,
 ) -> Result<Job, Failure> {
-    let (mut stop, started, mut view) = (StopSignals::install()?, Instant::now(), View::new(json));
+    let mut stop = StopSignals::for_command()?;
+    let started = Instant::now();
+    let mut view = View::new(json);
     let (mut job, mut shown) = (ask().await?, 0);
     loop {
         let mut progress = job.progress.clone().unwrap_or_default();

@@ -150,7 +150,11 @@ fn a_move_goes_on_after_an_interrupt_and_under_a_new_leader() {
         cluster.old.keys().len() == 10
     });
     first.signal(Signal::INT);
-    assert!(!first.wait(PATIENCE).unwrap().success());
+    let status = first.wait(PATIENCE).unwrap();
+    assert_eq!(
+        std::os::unix::process::ExitStatusExt::signal(&status),
+        Some(Signal::INT.as_raw())
+    );
     assert!(
         first.stderr().contains("run the same command again"),
         "{}",
