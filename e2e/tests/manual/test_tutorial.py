@@ -65,20 +65,11 @@ class Terminal:
             "HOME": str(self.home),
             "PATH": f"{programs}:{bed.environment['PATH']}",
         }
-        self.background: subprocess.Popen[str] | None = None
-        # Only a process that was killed leaves its mount behind.
+        # After a failure, this also ends the process in the background.
         bed.cleanup.callback(subprocess.run, ["fusermount3", "-uzq", self.home / "data"])
 
     def run(self, command: str) -> tuple[int, str]:
-        """Returns the exit code and the output. A background command runs until it is ready."""
-        if command == "wait $!":
-            assert self.background, "no command was started in the background"
-            return self.background.wait(TIMEOUT_SECONDS), ""
-        if command.endswith(" &"):
-            script = f"cd && exec {command.removesuffix(' &')}"
-            server = self.bed.start(["bash", "-c", script], r"^ready\b", **self.variables)
-            self.background = server.process
-            return 0, server.output
+        """Returns the exit code and the output."""
         result = subprocess.run(
             ["bash", "-o", "pipefail", "-c", command],
             cwd=self.home,
