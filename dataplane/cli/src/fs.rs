@@ -33,8 +33,8 @@ use crate::{
     cluster::Target,
     failure::Failure,
 };
-use file_list::List;
 use editing::Editing;
+use file_list::List;
 use forebay_rpc::Dialer;
 use std::ffi::OsStr;
 

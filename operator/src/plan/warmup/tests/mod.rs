@@ -44,7 +44,6 @@ fn dataset(ready: bool, reason: &str) -> Dataset {
 fn warmup(run: &str, ended: Option<&str>, done: u64, failed: u64) -> Warmup {
     Warmup {
         follow: false,
-        file_list: None,
         run: run.to_owned(),
         started: at("2026-01-10T02:00:00.7Z"),
         ended: ended.map(at),
