@@ -1,20 +1,28 @@
-//! Recognizes processes of version 0.1, whose protocol conflicts with that of all later versions.
+//! Recognizes processes of earlier versions, and reads from their workers.
 //!
-//! Like 0.2, they report no feature level. Unlike 0.2, they lack the methods that are called here.
+//! The protocol of version 0.1 conflicts with that of all later ones. Like 0.2, its processes report no feature level.
+//! Unlike 0.2, they lack the methods that the probes call.
 
+use crate::read_streams::{Pieces, ReadStreams, length_of};
 use forebay_proto::{
     convert::status,
     v1::{
-        FilesRequest, UsageRequest, metadata_client::MetadataClient,
+        FilesRequest, ReadRequest, UsageRequest, metadata_client::MetadataClient,
         worker_data_client::WorkerDataClient,
     },
 };
+use forebay_rpc::MAX_MESSAGE;
 use forebay_types::{Address, Code, Level};
-use std::{fmt::Display, time::Duration};
+use futures::{StreamExt as _, stream};
+use std::{
+    fmt::Display,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    time::Duration,
+};
 use tokio::time::timeout;
 use tonic::{Response, Status, transport::Channel};
 
-/// The header in which a master reports its highest feature level.
+/// The header in which a process reports its highest feature level.
 const LEVEL_KEY: &str = "forebay-level";
 
 /// A process that takes longer to answer is given the benefit of the doubt.
@@ -69,4 +77,56 @@ async fn refuse<T>(
         }
         _ => Ok(()),
     }
+}
+
+/// Whether a worker is known to have `Reads`. Those up to version 0.4 need a call for each read, and would count an attempt
+/// at another method as an intrusion. So a worker gets such calls until it reports a feature level in a response.
+#[derive(Debug, Default)]
+pub(crate) struct ReadSupport(AtomicBool);
+
+impl ReadSupport {
+    /// As [`ReadStreams::read`].
+    pub(crate) async fn read(
+        &self,
+        lane: &ReadStreams,
+        request: ReadRequest,
+    ) -> Result<Pieces, Status> {
+        if self.0.load(Relaxed) {
+            match lane.read(&request).await {
+                // An earlier version has taken over the address.
+                Err(refusal) if is_unknown_method(&refusal) => self.0.store(false, Relaxed),
+                read => return read,
+            }
+        }
+        Box::pin(self.call(lane.channel.clone(), request)).await
+    }
+
+    async fn call(&self, channel: Channel, request: ReadRequest) -> Result<Pieces, Status> {
+        let length = length_of(&request);
+        let mut worker = WorkerDataClient::new(channel).max_decoding_message_size(MAX_MESSAGE);
+        let response = worker.read(request).await?;
+        self.0.store(has_level(&response), Relaxed);
+        let answer = (response.into_inner(), length);
+        let pieces = stream::try_unfold(answer, |(mut messages, left)| async move {
+            let Some(message) = messages.message().await? else {
+                return Ok(None);
+            };
+            let left = left.saturating_sub(message.data.len() as u64);
+            if left == 0 {
+                // Dropping an answer before its end resets the stream, and `h2` closes a connection, with all requests on
+                // it, when it has counted 1,024 resets.
+                messages.message().await?;
+            }
+            Ok(Some((message.data, (messages, left))))
+        });
+        Ok(pieces.boxed())
+    }
+}
+
+/// A worker with certificates refuses every method that its rules do not name.
+fn is_unknown_method(refusal: &Status) -> bool {
+    matches!(
+        refusal.code(),
+        tonic::Code::Unimplemented | tonic::Code::PermissionDenied
+    )
 }

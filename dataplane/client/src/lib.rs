@@ -26,6 +26,7 @@ pub mod object;
 pub mod placement;
 mod quorum;
 pub mod read;
+pub mod read_streams;
 pub mod seqpacket;
 mod sequence;
 pub mod session;
@@ -44,7 +45,7 @@ pub use local::{
 };
 pub use locks::{Held, LockSession, has_cluster_locks, sharing};
 pub use master::Master;
-pub use read::{HomeReader, Kept, ReadAhead, RemoteReader};
+pub use read::{Hinted, HomeReader, Kept, ReadAhead, RemoteReader};
 pub use session::Session;
 pub use socket::SocketWorker;
 pub use topology::{Topology, TopologyCache, WorkerInfo};

@@ -1,8 +1,8 @@
 //! The requests to the worker of this node as messages.
 
-use crate::{Changes, Due, OwnedFile, Upload};
-use forebay_proto::v1::{ByteRanges, LocalChanges, LocalDue, LocalUpload, local_due};
-use forebay_types::{ContentId, MountId, Ranges};
+use crate::{Changes, Due, Homes, OwnedFile, Upload};
+use forebay_proto::v1::{ByteRanges, LocalChanges, LocalDue, LocalHomes, LocalUpload, local_due};
+use forebay_types::{ContentId, MountId, Ranges, WorkerId};
 
 /// Bytes of a failure that are sent. A packet has room for one of each commit that can run at the same time.
 const FAILURE: usize = 300;
@@ -96,6 +96,27 @@ impl From<LocalChanges> for Changes {
             number,
             ranges: from_wire(&ranges.unwrap_or_default()),
         }
+    }
+}
+
+impl From<Homes> for LocalHomes {
+    fn from(homes: Homes) -> LocalHomes {
+        LocalHomes {
+            worker: homes.worker.0,
+            addresses: homes.addresses.iter().map(ToString::to_string).collect(),
+        }
+    }
+}
+
+impl TryFrom<LocalHomes> for Homes {
+    type Error = String;
+
+    fn try_from(homes: LocalHomes) -> Result<Homes, String> {
+        let addresses = homes.addresses.iter().map(|address| address.parse());
+        Ok(Homes {
+            worker: WorkerId(homes.worker),
+            addresses: addresses.collect::<Result<_, _>>()?,
+        })
     }
 }
 

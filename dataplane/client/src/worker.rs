@@ -1,5 +1,8 @@
-use crate::lanes::{IDLE, Lanes};
-use bytes::Bytes;
+use crate::{
+    compat::ReadSupport,
+    lanes::{IDLE, Lanes, Load},
+    read_streams::{Pieces, ReadStreams},
+};
 use forebay_proto::v1::{
     ReadRequest, copies_client::CopiesClient, replication_client::ReplicationClient,
     unsent_client::UnsentClient, worker_data_client::WorkerDataClient,
@@ -7,29 +10,30 @@ use forebay_proto::v1::{
 };
 use forebay_rpc::{Dialer, MAX_MESSAGE, frames};
 use forebay_types::Address;
-use futures::{StreamExt as _, future::BoxFuture, stream::BoxStream};
+use futures::{StreamExt as _, future::BoxFuture};
 use parking_lot::Mutex;
-use prost::Message as _;
 use quick_cache::sync::Cache;
 use std::{convert::Infallible, sync::Arc, time::Instant};
 use tonic::{Request, Status, transport::Channel};
 
-/// The path of `WorkerData.Read`.
-pub const READ: &str = "/forebay.v1.WorkerData/Read";
-
 /// Workers to which connections are kept; those of the least recently used are closed.
 const MAX_WORKERS: usize = 1024;
-
-type Pieces = BoxStream<'static, Result<Bytes, Status>>;
 
 /// Connections to workers by address, opened on first use and shared.
 #[derive(Debug)]
 pub struct WorkerPool {
     dialer: Dialer,
     channels: Cache<Address, Channel>,
-    lanes: Cache<Address, Arc<Mutex<Lanes<Channel>>>>,
+    peers: Cache<Address, Arc<Peer>>,
     /// When idle lanes were closed last.
     swept: Mutex<Instant>,
+}
+
+/// What carries bytes to and from one worker.
+#[derive(Debug)]
+struct Peer {
+    lanes: Mutex<Lanes<ReadStreams>>,
+    support: ReadSupport,
 }
 
 impl WorkerPool {
@@ -37,7 +41,7 @@ impl WorkerPool {
         WorkerPool {
             dialer: dialer.clone(),
             channels: Cache::new(MAX_WORKERS),
-            lanes: Cache::new(MAX_WORKERS),
+            peers: Cache::new(MAX_WORKERS),
             swept: Mutex::new(Instant::now()),
         }
     }
@@ -71,14 +75,11 @@ impl WorkerPool {
     pub fn read(
         &self,
         address: &Address,
-        request: &ReadRequest,
+        request: ReadRequest,
     ) -> BoxFuture<'static, Result<Pieces, Status>> {
-        self.transfer(
-            address,
-            READ,
-            Request::new(frames::with_message(&request.encode_to_vec())),
-            request.length,
-        )
+        let peer = self.peer(address);
+        let (lane, load) = self.lane(&peer, address, request.length);
+        Box::pin(async move { Ok(counted(peer.support.read(&lane, request).await?, load)) })
     }
 
     /// Makes a call that moves `bytes` in either direction, apart from the connection for other calls.
@@ -89,29 +90,35 @@ impl WorkerPool {
         request: Request<frames::Body>,
         bytes: u64,
     ) -> BoxFuture<'static, Result<Pieces, Status>> {
+        let (lane, load) = self.lane(&self.peer(address), address, bytes);
+        Box::pin(async move {
+            let response = frames::call(lane.channel, path, request).await?;
+            Ok(counted(frames::pieces(response).boxed(), load))
+        })
+    }
+
+    fn peer(&self, address: &Address) -> Arc<Peer> {
+        let Ok(peer) = self.peers.get_or_insert_with(address, || {
+            Ok::<_, Infallible>(Arc::new(Peer {
+                lanes: Mutex::new(Lanes::new()),
+                support: ReadSupport::default(),
+            }))
+        });
+        peer
+    }
+
+    fn lane(&self, peer: &Peer, address: &Address, bytes: u64) -> (ReadStreams, Load) {
         let now = Instant::now();
         if let Some(mut swept) = self.swept.try_lock()
             && now.saturating_duration_since(*swept) > IDLE
         {
             *swept = now;
-            self.lanes
-                .iter()
-                .for_each(|(_, lanes)| lanes.lock().close_idle(now));
+            for (_, peer) in self.peers.iter() {
+                peer.lanes.lock().close_idle(now);
+            }
         }
-        let Ok(lanes) = self.lanes.get_or_insert_with(address, || {
-            Ok::<_, Infallible>(Arc::new(Mutex::new(Lanes::new())))
-        });
-        let (channel, load) = lanes
-            .lock()
-            .choose(bytes, now, || self.dialer.channel_to_named(address));
-        Box::pin(async move {
-            let pieces = frames::pieces(frames::call(channel, path, request).await?);
-            Ok(pieces
-                .inspect(move |_| {
-                    let _counted = &load;
-                })
-                .boxed())
-        })
+        let connect = || ReadStreams::new(self.dialer.channel_to_named(address));
+        peer.lanes.lock().choose(bytes, now, connect)
     }
 
     fn channel(&self, address: &Address) -> Channel {
@@ -121,4 +128,12 @@ impl WorkerPool {
             channel
         })
     }
+}
+
+/// Keeps the load on the lane for as long as the pieces live.
+fn counted(pieces: Pieces, load: Load) -> Pieces {
+    let counted = pieces.inspect(move |_| {
+        let _load = &load;
+    });
+    counted.boxed()
 }

@@ -14,6 +14,7 @@ use forebay_client::{
 use forebay_proto::v1;
 use forebay_rpc::Dialer;
 use forebay_types::{Code, ContentVersion, FileId, FileRef, Fingerprint, Ino, MountId};
+use futures::FutureExt as _;
 use master::FakeMaster;
 use prost::Message;
 use std::{
@@ -115,6 +116,42 @@ async fn a_random_reader_fetches_what_it_asks_for() {
         assert!(reader.read(&file, at..at + 4096).await.unwrap() == bytes(4, at..at + 4096));
     }
     assert_eq!(workers[0].conduct.sent.load(Ordering::Relaxed), 49 * 4096);
+}
+
+#[tokio::test]
+async fn reads_share_a_stream_even_after_failures_unless_the_worker_is_old() {
+    let f = fixture();
+    let (reader, workers) = readers(&f, 1);
+    let conduct = &workers[0].conduct;
+    let calls_for = async |inos: std::ops::Range<u64>| {
+        for ino in inos {
+            let file = file(ino, 1_000 + ino);
+            conduct.refuses.store(Code::Stale as u64, Ordering::Relaxed);
+            let refusal = reader.read(&file, 5..6).await.unwrap_err();
+            assert_eq!(refusal.code, Code::Stale);
+            reader.forget(&file);
+            conduct.refuses.store(0, Ordering::Relaxed);
+            assert!(reader.read(&file, 7..MIB).await.unwrap() == bytes(ino, 7..file.size()));
+        }
+        conduct.calls.swap(0, Ordering::Relaxed)
+    };
+    assert_eq!(
+        calls_for(1..51).await,
+        2,
+        "one to learn the version, and the stream"
+    );
+    assert_eq!(calls_for(51..101).await, 0);
+
+    conduct.is_old.store(true, Ordering::Relaxed);
+    conduct.hangs.store(true, Ordering::Relaxed);
+    let abandoned = file(101, 1_000);
+    assert!(reader.read(&abandoned, 0..1_000).now_or_never().is_none());
+    conduct.hangs.store(false, Ordering::Relaxed);
+    assert_eq!(
+        calls_for(102..112).await,
+        21,
+        "one that is refused, and one for each read"
+    );
 }
 
 #[tokio::test]

@@ -1,16 +1,15 @@
 //! gRPC calls whose bytes are frames of the HTTP body, without the copies of a codec (decision 72).
 //!
-//! On the wire they are ordinary streams of messages that have one field, `bytes` with the number 1. So either side may use
-//! generated code instead.
+//! On the wire they are ordinary streams of messages, whose field 1 has the bytes. So either side may use generated code
+//! instead.
 
-use crate::MAX_MESSAGE;
-use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use bytes::{Buf as _, Bytes};
 use futures::{
     Stream, StreamExt as _,
     future::{BoxFuture, Either},
     stream,
 };
-use http_body_util::{BodyExt as _, Full, Limited, StreamBody};
+use http_body_util::{BodyExt as _, StreamBody};
 use hyper::{
     HeaderMap, Request, Response,
     body::Frame,
@@ -31,6 +30,23 @@ const PREFIX: usize = 5;
 /// Field 1, with a length.
 const TAG: u8 = 0x0a;
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
+/// The longest message without bytes.
+const MAX_OTHER: usize = 64 << 10;
+
+/// What a stream consists of.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Part {
+    /// The first field of a message, or some of it.
+    Bytes(Bytes),
+    /// An encoded message that lacks this field.
+    Other(Bytes),
+}
+
+/// A message as gRPC sends it, of which `more` bytes follow.
+fn prefixed(message: &[u8], more: usize) -> Bytes {
+    let length = (message.len() + more) as u32;
+    [&[0][..], &length.to_be_bytes(), message].concat().into()
+}
 
 /// What precedes so many bytes.
 fn header(length: usize) -> Bytes {
@@ -40,24 +56,21 @@ fn header(length: usize) -> Bytes {
         rest >>= 7;
     }
     field.push(rest as u8);
-    [
-        &[0][..],
-        &((field.len() + length) as u32).to_be_bytes(),
-        &field,
-    ]
-    .concat()
-    .into()
+    prefixed(&field, length)
 }
 
-fn frames(piece: Bytes) -> Vec<Frame<Bytes>> {
-    vec![Frame::data(header(piece.len())), Frame::data(piece)]
+fn frames(part: Part) -> Vec<Frame<Bytes>> {
+    match part {
+        Part::Bytes(piece) => vec![Frame::data(header(piece.len())), Frame::data(piece)],
+        Part::Other(message) => vec![Frame::data(prefixed(&message, 0))],
+    }
 }
 
 fn malformed() -> Status {
     Status::internal("a stream of bytes is malformed or incomplete")
 }
 
-/// Finds the bytes in frames that are cut anywhere. Pure.
+/// Finds the parts in frames that are cut anywhere. Pure.
 #[derive(Default)]
 struct Parser {
     header: Vec<u8>,
@@ -68,12 +81,12 @@ struct Parser {
 
 impl Parser {
     /// `None`: the frame is used up.
-    fn next(&mut self, frame: &mut Bytes) -> Result<Option<Bytes>, Status> {
+    fn next(&mut self, frame: &mut Bytes) -> Result<Option<Part>, Status> {
         while !frame.is_empty() {
             if self.left > 0 {
                 let piece = frame.split_to(self.left.min(frame.len()));
                 self.left -= piece.len();
-                return Ok(Some(piece));
+                return Ok(Some(Part::Bytes(piece)));
             }
             let byte = frame.get_u8();
             if self.skipped > 0 {
@@ -88,16 +101,23 @@ impl Parser {
             };
             let rest = (u32::from_be_bytes(*length) as usize)
                 .checked_sub(field.len())
-                .filter(|_| *is_compressed == 0 && field.len() <= PREFIX)
+                .filter(|_| *is_compressed == 0)
                 .ok_or_else(malformed)?;
             self.left = match field {
                 [] if rest == 0 => 0,
+                [TAG, ..] if field.len() > PREFIX => return Err(malformed()),
                 [] | [TAG] | [TAG, .., 0x80..=0xff] => continue,
                 [TAG, digits @ ..] => digits
                     .iter()
                     .rev()
                     .fold(0, |sum, digit| sum << 7 | usize::from(digit & 0x7f)),
-                _ => return Err(malformed()),
+                _ if field.len() + rest > MAX_OTHER => return Err(malformed()),
+                _ if rest > 0 => continue,
+                _ => {
+                    let message = Bytes::copy_from_slice(field);
+                    self.header.clear();
+                    return Ok(Some(Part::Other(message)));
+                }
             };
             self.skipped = rest.checked_sub(self.left).ok_or_else(malformed)?;
             self.header.clear();
@@ -120,14 +140,22 @@ fn check(headers: &HeaderMap) -> Result<(), Status> {
         .map_or(Ok(()), Err)
 }
 
-/// The bytes of a body as they arrive. Only the caller knows whether they are all.
+/// The bytes of a body that has nothing else, as they arrive. Only the caller knows whether they are all.
 pub fn pieces(body: Body) -> impl Stream<Item = Result<Bytes, Status>> + Send {
+    parts(body).map(|part| match part? {
+        Part::Bytes(piece) => Ok(piece),
+        Part::Other(_) => Err(malformed()),
+    })
+}
+
+/// The parts of a body as they arrive.
+pub fn parts(body: Body) -> impl Stream<Item = Result<Part, Status>> + Send {
     stream::try_unfold(
         (body, Parser::default(), Bytes::new()),
         |(mut body, mut parser, mut frame)| async move {
             loop {
-                if let Some(piece) = parser.next(&mut frame)? {
-                    return Ok(Some((piece, (body, parser, frame))));
+                if let Some(part) = parser.next(&mut frame)? {
+                    return Ok(Some((part, (body, parser, frame))));
                 }
                 match body.frame().await.transpose()?.map(Frame::into_data) {
                     Some(Ok(data)) => frame = data,
@@ -139,34 +167,16 @@ pub fn pieces(body: Body) -> impl Stream<Item = Result<Bytes, Status>> + Send {
     )
 }
 
-/// A request of one encoded message.
-pub fn with_message(message: &[u8]) -> Body {
-    let mut body = BytesMut::with_capacity(PREFIX + message.len());
-    body.put_u8(0);
-    body.put_u32(message.len() as u32);
-    body.put_slice(message);
-    Body::new(Full::new(body.freeze()))
-}
-
-/// The reverse of [`with_message`].
-pub async fn message(body: Body) -> Result<Bytes, Status> {
-    let bytes = Limited::new(body, MAX_MESSAGE)
-        .collect()
-        .await
-        .map_err(Status::from_error)?
-        .to_bytes();
-    match bytes.split_first_chunk::<PREFIX>() {
-        Some(([0, length @ ..], rest)) if u32::from_be_bytes(*length) as usize == rest.len() => {
-            Ok(bytes.slice(PREFIX..))
-        }
-        _ => Err(malformed()),
-    }
+/// A request of encoded messages.
+pub fn with_messages(messages: impl Stream<Item = Vec<u8>> + Send + 'static) -> Body {
+    let frame = |message: Vec<u8>| Ok::<_, Status>(Frame::data(prefixed(&message, 0)));
+    Body::new(StreamBody::new(messages.map(frame)))
 }
 
 /// A request of bytes.
 pub fn with_bytes(bytes: Bytes) -> Body {
     Body::new(StreamBody::new(
-        stream::iter(frames(bytes)).map(Ok::<_, Status>),
+        stream::iter(frames(Part::Bytes(bytes))).map(Ok::<_, Status>),
     ))
 }
 
@@ -208,10 +218,10 @@ pub trait Method: Send + Sync + 'static {
     fn answer(
         &self,
         request: tonic::Request<Body>,
-    ) -> impl Future<Output = Result<stream::BoxStream<'static, Result<Bytes, Status>>, Status>> + Send;
+    ) -> impl Future<Output = Result<stream::BoxStream<'static, Result<Part, Status>>, Status>> + Send;
 }
 
-fn response(pieces: stream::BoxStream<'static, Result<Bytes, Status>>) -> Response<Body> {
+fn response(pieces: stream::BoxStream<'static, Result<Part, Status>>) -> Response<Body> {
     let all = stream::unfold(Some(pieces), |pieces| async move {
         let mut pieces = pieces?;
         let status = match pieces.next().await {
@@ -275,8 +285,11 @@ mod tests {
     fn parse(wire: &[u8], cut: usize) -> Result<Vec<u8>, Status> {
         let (mut parser, mut all) = (Parser::default(), Vec::new());
         for mut frame in wire.chunks(cut).map(Bytes::copy_from_slice) {
-            while let Some(piece) = parser.next(&mut frame)? {
-                all.extend(piece);
+            while let Some(part) = parser.next(&mut frame)? {
+                match part {
+                    Part::Bytes(piece) => all.extend(piece),
+                    Part::Other(message) => all.extend([b"<", &message[..], b">"].concat()),
+                }
             }
         }
         parser.finish().map(|()| all)
@@ -294,6 +307,8 @@ mod tests {
             wire.extend(header(length));
             wire.extend(&piece);
             all.extend(piece);
+            wire.extend(prefixed(b"\x10\x01\x1a\x03why", 0));
+            all.extend(b"<\x10\x01\x1a\x03why>");
         }
         for cut in [1, 2, 3, 7, 100, 100_000] {
             assert_eq!(parse(&wire, cut).unwrap(), all);
@@ -307,7 +322,8 @@ mod tests {
             &[0, 0, 0, 0, 3, TAG, 1],
             &[0, 0, 0, 0, 3, TAG, 2, 7, 7],
             &[1, 0, 0, 0, 3, TAG, 1, 7],
-            &[0, 0, 0, 0, 3, 0x12, 1, 7],
+            &[0, 0, 0, 0, 3, 0x12, 1],
+            &[0, 0, 2, 0, 0, 0x12],
             &[0, 0, 0, 0, 7, TAG, 0x80, 0x80, 0x80, 0x80, 0x80, 0],
         ] {
             assert!(parse(wire, 1).is_err(), "{wire:?}");

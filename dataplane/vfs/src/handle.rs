@@ -47,7 +47,7 @@ pub enum Source {
     /// streamed.
     Passthrough,
     /// From the homes of the file, because the cache of this node would not keep it.
-    Homes(Box<HomeReader>),
+    Homes(Arc<HomeReader>),
     /// Streamed past the cache of this node: it has no worker, or the worker's cache cannot take the file.
     Streamed,
 }

@@ -20,6 +20,7 @@ mod data;
 mod draft;
 mod following;
 mod handle;
+mod hints;
 mod homes;
 mod inodes;
 mod locate;

@@ -4,19 +4,17 @@ use crate::{
     ahead::ReadAhead,
     data::{Buffer, Data},
     handle::{ReadHandle, Source},
-    homes::LOOKUPS,
     locate::Located,
     namespace::Namespace,
 };
 use bytes::Bytes;
 use forebay_client::{
-    Ensured, Error, HomeReader, LeaseId, LocalWorker, Master, Opened, RemoteReader, Result,
+    Ensured, Error, Hinted, LeaseId, LocalWorker, Master, Opened, RemoteReader, Result,
     SocketWorker, disk::Disk,
 };
 use forebay_proto::v1::{HostsRequest, HostsResponse};
 use forebay_rpc::Dialer;
-use forebay_types::{Code, FileKind, FileRef, Ino, MountId, Name, PAGE_SIZE};
-use futures::{FutureExt as _, StreamExt as _, stream};
+use forebay_types::{Code, FileRef, Ino, MountId, Name, PAGE_SIZE};
 use std::{
     fmt,
     fs::File,
@@ -40,6 +38,7 @@ pub struct Vfs {
     local: Option<Arc<dyn LocalWorker>>,
     remote: Arc<RemoteReader>,
     ahead: Option<Arc<ReadAhead>>,
+    pub(crate) hinted: Option<Arc<Hinted>>,
     disk: Disk,
 }
 
@@ -124,6 +123,9 @@ impl Vfs {
             ahead: local
                 .clone()
                 .map(|local| ReadAhead::new(namespace.clone(), local)),
+            hinted: local
+                .clone()
+                .map(|local| Hinted::new(remote.clone(), local)),
             namespace,
             local,
             remote,
@@ -178,29 +180,6 @@ impl Vfs {
         self.local.as_ref()
     }
 
-    /// Has files cached on this node, in their order. Paths that lead to no file below `dir` are left out. Returns when all
-    /// have been looked up.
-    pub async fn ahead(&self, dir: Ino, paths: Vec<Vec<u8>>) {
-        let Some(worker) = &self.local else { return };
-        let find = async |path: Vec<u8>| match self.find(dir, &path).await? {
-            Some(attr) if attr.kind == FileKind::File => {
-                self.namespace.file_ref(attr.ino, false).await.map(Some)
-            }
-            _ => Ok(None),
-        };
-        let mut files = stream::iter(paths)
-            .map(|path| find(path).boxed())
-            .buffered(LOOKUPS)
-            .boxed();
-        while let Some(found) = files.next().await {
-            match found {
-                Ok(Some(file)) => worker.load_ahead(vec![file]),
-                Ok(None) => {}
-                Err(error) => tracing::debug!(%error, "cannot look up a file to read ahead"),
-            }
-        }
-    }
-
     /// For each extent of a file, the node on which it is read fastest, of those with pods of `volume`; of all if that is
     /// empty. A hint: the answer is empty if no master gives one at once.
     pub async fn hosts(&self, ino: Ino, volume: &str) -> HostsResponse {
@@ -220,7 +199,7 @@ impl Vfs {
     /// Opens a file for reading. `already_open`: for a reader that has the file open, and wants the same content again.
     pub async fn open(&self, ino: Ino, already_open: bool) -> Result<ReadHandle> {
         let Located { file, cached } = self.locate(ino, already_open).await?;
-        let Some(local) = &self.local else {
+        let Some((local, hinted)) = self.local.as_ref().zip(self.hinted.as_ref()) else {
             return Ok(ReadHandle::new(file, Source::Streamed));
         };
         if file.size() == 0 {
@@ -230,14 +209,13 @@ impl Vfs {
             Some(cached) => Ok(Opened::Here(cached)),
             // The worker may have been asked to keep it for this reader.
             None if already_open => local.open(&file).await.map(Opened::Here),
+            None if let Some(reader) = hinted.take(&file) => {
+                return Ok(ReadHandle::new(file, Source::Homes(reader)));
+            }
             None => local.open_or_refer(&file).await,
         };
         let source = match cached {
-            Ok(Opened::Elsewhere(homes)) => Source::Homes(Box::new(HomeReader::new(
-                self.remote.clone(),
-                local.clone(),
-                homes,
-            ))),
+            Ok(Opened::Elsewhere(homes)) => Source::Homes(hinted.without_hint(&file, homes)),
             Ok(Opened::Here(cached)) => Source::Cached {
                 file: cached.file,
                 lease: cached.lease,

@@ -1,26 +1,46 @@
-//! Replication with workers up to version 0.3: a call for each file, with all of its content.
+//! What earlier versions need. Up to 0.3, replication is a call for each file, with all of its content. Up to 0.4, each
+//! read is a call.
 
 use crate::{
+    api::reads::Reads,
     dirty::{Dirty, digest},
     draft::{Drafts, size},
     replica::{TIMEOUT, holder::Replicas, origin::Holders, patience, refused},
 };
-use forebay_client::Result;
+use forebay_client::{Result, compat::with_level};
 use forebay_proto::v1::{
-    Digest, PendingFile, PutReplicaRequest, RemoveReplicaRequest, put_replica_request::Part,
+    Digest, PendingFile, PutReplicaRequest, ReadRequest, ReadResponse, RemoveReplicaRequest,
+    put_replica_request::Part,
 };
+use forebay_rpc::caller;
 use forebay_types::{MountId, PAGE_SIZE, WorkerId};
 use futures::{
-    SinkExt as _, TryFutureExt as _,
+    SinkExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _,
     channel::mpsc,
     future::{try_join, try_join_all},
+    stream::BoxStream,
 };
 use std::{fs::File, io, os::unix::fs::FileExt as _, sync::Arc, time::Duration};
 use tokio::time::timeout;
-use tonic::Streaming;
+use tonic::{Request, Response, Status, Streaming};
 
 /// How long the next part of a replica may take.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Answers a single read. The feature level in the response tells later versions that they can use `Reads`.
+pub(crate) async fn read(
+    reads: &Reads,
+    request: Request<ReadRequest>,
+) -> std::result::Result<
+    Response<BoxStream<'static, std::result::Result<ReadResponse, Status>>>,
+    Status,
+> {
+    let caller = caller(&request).cloned();
+    let pieces = reads.answer(caller.as_ref(), request.into_inner()).await?;
+    Ok(with_level(
+        pieces.map_ok(|data| ReadResponse { data }).boxed(),
+    ))
+}
 
 /// Writes a record here and on such holders. `false`: this worker has no room.
 pub(crate) async fn replicate(

@@ -14,7 +14,10 @@ const SHARE: usize = 4;
 
 /// Memory for what is read ahead; clones are the same memory.
 #[derive(Clone, Debug)]
-pub struct ReadAhead(Arc<Semaphore>);
+pub struct ReadAhead {
+    grains: Arc<Semaphore>,
+    bytes: u64,
+}
 
 /// How much of it one mount uses; clones count together.
 #[derive(Clone, Debug, Default)]
@@ -31,16 +34,22 @@ impl ReadAhead {
     /// At most `bytes` at any time, for all readers that share it.
     pub fn new(bytes: u64) -> ReadAhead {
         let grains = usize::try_from(bytes / GRAIN).unwrap_or(usize::MAX);
-        ReadAhead(Arc::new(Semaphore::new(grains.min(Semaphore::MAX_PERMITS))))
+        let grains = Arc::new(Semaphore::new(grains.min(Semaphore::MAX_PERMITS)));
+        ReadAhead { grains, bytes }
+    }
+
+    /// All of it, used or not.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
     }
 
     /// Reserves `bytes` if there is enough for this mount.
     pub(crate) fn reserve(&self, usage: &MountUsage, bytes: u64) -> Option<Reservation> {
-        if usage.0.load(Relaxed) >= SHARE * self.0.available_permits() {
+        if usage.0.load(Relaxed) >= SHARE * self.grains.available_permits() {
             return None;
         }
         let grains = u32::try_from(bytes.div_ceil(GRAIN)).ok()?;
-        let grains = self.0.clone().try_acquire_many_owned(grains).ok()?;
+        let grains = self.grains.clone().try_acquire_many_owned(grains).ok()?;
         usage.0.fetch_add(grains.num_permits(), Relaxed);
         Some(Reservation {
             usage: usage.clone(),

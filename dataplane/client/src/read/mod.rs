@@ -2,6 +2,7 @@
 
 mod budget;
 mod columns;
+mod hinted;
 mod home;
 mod keep;
 mod put;
@@ -10,6 +11,7 @@ mod streams;
 pub use budget::ReadAhead;
 pub use columns::Runs;
 use forebay_concurrency::Backoff;
+pub use hinted::Hinted;
 pub use home::HomeReader;
 pub use keep::Kept;
 
@@ -397,7 +399,7 @@ impl Inner {
         } else {
             SILENCE
         };
-        let mut pieces = in_time(home, limit, self.workers.read(home, &request))
+        let mut pieces = in_time(home, limit, self.workers.read(home, request))
             .await?
             .map_err(failed)?;
         while let Some(mut data) = in_time(home, limit, pieces.try_next())

@@ -288,6 +288,28 @@ impl LocalWorker for SocketWorker {
         }
     }
 
+    async fn load_or_refer(&self, files: Vec<FileRef>) -> Vec<(FileRef, Homes)> {
+        let mut referred = Vec::new();
+        for batch in files.chunks(FILES) {
+            let files = batch.iter().cloned().map(Into::into).collect();
+            let call = self.call(Call::LoadOrRefer(LocalLoad { files }), None);
+            match timeout(OPEN, call).await {
+                Ok(Ok((mut response, _))) => {
+                    referred.extend((0..).zip(batch).filter_map(|(at, file)| {
+                        let homes = response.referred.remove(&at)?.try_into().ok()?;
+                        Some((file.clone(), homes))
+                    }));
+                }
+                // Workers up to version 0.4 lack the call.
+                Ok(Err(error)) if error.code == Code::Unsupported => {
+                    self.load_ahead(batch.to_vec())
+                }
+                Ok(Err(_)) | Err(_) => break,
+            }
+        }
+        referred
+    }
+
     fn take_events(&self) -> Option<mpsc::Receiver<LeaseEvent>> {
         self.taken.lock().take()
     }
@@ -311,14 +333,8 @@ impl SocketWorker {
         let answer = timeout(OPEN, self.call(call, None)).await;
         let (response, fd) = answer.map_err(|_| self.failed("not responding"))??;
         if let Some(homes) = response.homes {
-            let addresses = homes
-                .addresses
-                .iter()
-                .map(|it| it.parse().map_err(|why: String| self.failed(&why)));
-            return Ok(Opened::Elsewhere(Homes {
-                worker: WorkerId(homes.worker),
-                addresses: addresses.collect::<Result<_>>()?,
-            }));
+            let homes = Homes::try_from(homes).map_err(|why| self.failed(&why))?;
+            return Ok(Opened::Elsewhere(homes));
         }
         let fd = fd.ok_or_else(|| self.failed("the response to open has no file descriptor"))?;
         let lease = pack(epoch, response.lease);

@@ -1,13 +1,18 @@
 //! A worker that serves made-up bytes over real gRPC on a Unix socket, and can be made to fail.
 
+use forebay_client::compat::with_level;
 use forebay_proto::{
-    convert::status,
+    convert::{code_of, status},
     v1::{
         self,
         worker_data_server::{WorkerData, WorkerDataServer},
     },
 };
 use forebay_types::Code;
+use futures::{
+    StreamExt as _, TryStreamExt as _,
+    stream::{self, BoxStream},
+};
 use std::{
     path::{Path, PathBuf},
     pin::Pin,
@@ -35,6 +40,10 @@ pub(crate) fn bytes(ino: u64, range: std::ops::Range<u64>) -> Vec<u8> {
 pub(crate) struct Conduct {
     /// Requests for bytes.
     pub(crate) reads: AtomicU64,
+    /// The calls that have carried them.
+    pub(crate) calls: AtomicU64,
+    /// It has version 0.4.
+    pub(crate) is_old: AtomicBool,
     /// Bytes that it sends.
     pub(crate) sent: AtomicU64,
     /// Bytes of a request after which it breaks off; 0: never.
@@ -82,23 +91,22 @@ struct Service(Arc<Conduct>);
 
 type Answer<T> = Result<Response<T>, Status>;
 
-#[tonic::async_trait]
-impl WorkerData for Service {
-    type ReadStream = Pin<Box<dyn Stream<Item = Result<v1::ReadResponse, Status>> + Send>>;
-
-    async fn read(&self, request: Request<v1::ReadRequest>) -> Answer<Self::ReadStream> {
-        let request = request.into_inner();
+impl Conduct {
+    fn answer(
+        &self,
+        request: v1::ReadRequest,
+    ) -> BoxStream<'static, Result<v1::ReadResponse, Status>> {
         let file = request.file.unwrap();
-        self.0.reads.fetch_add(1, Ordering::Relaxed);
-        let refuses = self.0.refuses.load(Ordering::Relaxed) as u8;
+        self.reads.fetch_add(1, Ordering::Relaxed);
+        let refuses = self.refuses.load(Ordering::Relaxed) as u8;
         if refuses > 0 {
-            return Err(status(Code::from_number(refuses), "refused"));
+            return stream::iter([Err(status(Code::from_number(refuses), "refused"))]).boxed();
         }
-        if self.0.hangs.load(Ordering::Relaxed) {
-            return Ok(Response::new(Box::pin(tokio_stream::pending())));
+        if self.hangs.load(Ordering::Relaxed) {
+            return stream::pending().boxed();
         }
         let size = file.fingerprint.unwrap().size;
-        let breaks = self.0.breaks_after.load(Ordering::Relaxed);
+        let breaks = self.breaks_after.load(Ordering::Relaxed);
         let end = (request.offset + request.length).min(size);
         let (mut at, mut messages) = (request.offset, Vec::new());
         while at < end {
@@ -106,14 +114,56 @@ impl WorkerData for Service {
             messages.push(Ok(v1::ReadResponse {
                 data: bytes(file.ino, at..next).into(),
             }));
-            self.0.sent.fetch_add(next - at, Ordering::Relaxed);
+            self.sent.fetch_add(next - at, Ordering::Relaxed);
             at = next;
             if breaks > 0 && at - request.offset >= breaks {
                 messages.push(Err(status(Code::Unavailable, "broke off")));
                 break;
             }
         }
-        Ok(Response::new(Box::pin(tokio_stream::iter(messages))))
+        stream::iter(messages).boxed()
+    }
+}
+
+#[tonic::async_trait]
+impl WorkerData for Service {
+    type ReadsStream = BoxStream<'static, Result<v1::ReadsResponse, Status>>;
+
+    async fn reads(
+        &self,
+        requests: Request<Streaming<v1::ReadRequest>>,
+    ) -> Answer<Self::ReadsStream> {
+        self.0.calls.fetch_add(1, Ordering::Relaxed);
+        if self.0.is_old.load(Ordering::Relaxed) {
+            return Err(Status::permission_denied("as in version 0.4"));
+        }
+        let conduct = self.0.clone();
+        let answers = requests.into_inner().map_ok(move |request| {
+            conduct.answer(request).map(|piece| {
+                let mut message = v1::ReadsResponse::default();
+                match piece {
+                    Ok(piece) => message.data = piece.data,
+                    Err(status) => {
+                        (message.code, message.reason) =
+                            (code_of(&status) as u32, status.message().into())
+                    }
+                }
+                Ok(message)
+            })
+        });
+        Ok(Response::new(answers.try_flatten().boxed()))
+    }
+
+    type ReadStream = BoxStream<'static, Result<v1::ReadResponse, Status>>;
+
+    async fn read(&self, request: Request<v1::ReadRequest>) -> Answer<Self::ReadStream> {
+        self.0.calls.fetch_add(1, Ordering::Relaxed);
+        let pieces = self.0.answer(request.into_inner());
+        Ok(if self.0.is_old.load(Ordering::Relaxed) {
+            Response::new(pieces)
+        } else {
+            with_level(pieces)
+        })
     }
 
     type LoadStream = Pin<Box<dyn Stream<Item = Result<v1::LoadFileResult, Status>> + Send>>;

@@ -152,6 +152,15 @@ impl WorkerData for Worker {
     type ReadStream = BoxStream<'static, Result<v1::ReadResponse, Status>>;
     type LoadStream = BoxStream<'static, Result<v1::LoadFileResult, Status>>;
 
+    type ReadsStream = BoxStream<'static, Result<v1::ReadsResponse, Status>>;
+
+    async fn reads(
+        &self,
+        _request: Request<Streaming<v1::ReadRequest>>,
+    ) -> Result<Response<Self::ReadsStream>, Status> {
+        Err(Status::unimplemented("not in the script"))
+    }
+
     async fn read(
         &self,
         _request: Request<v1::ReadRequest>,

@@ -1,30 +1,34 @@
 //! The gRPC service `WorkerData`, for other nodes and the master.
 
-use super::{list::list, put::put, read_stream::ReadStream, verifier::Verifier};
-use crate::{activity::Use, engine::Engine, load::Load, source::Reach};
-use bytes::Bytes;
-use forebay_cache::CachedFile;
-use forebay_client::{
-    Error,
-    placement::{BROADCAST_SIZE, EXTENT_SIZE},
+use super::{
+    list::list,
+    put::put,
+    reads::{Reads, file_of},
 };
+use crate::{compat, engine::Engine, load::Load, source::Reach};
+use forebay_cache::CachedFile;
+use forebay_client::Error;
 use forebay_proto::{
     convert::status,
     v1::{
         FilesRequest, FilesResponse, Fingerprint, FreeMountRequest, KeepRequest, ListRequest,
         ListResponse, LoadFile, LoadFileResult, PutRequest, ReadRequest, ReadResponse,
-        StatResponse, stat_response, worker_data_server::WorkerData,
+        ReadsResponse, StatResponse, stat_response, worker_data_server::WorkerData,
     },
 };
-use forebay_rpc::{Transport, caller, frames};
+use forebay_rpc::{
+    Transport, caller,
+    frames::{self, Part},
+};
 use forebay_service::bandwidth::BandwidthLimiter;
 use forebay_types::page::bytes_of;
-use forebay_types::{Code, FileId, FileRef, Principal, WorkerId, page::extents};
+use forebay_types::{Code, FileId, WorkerId, page::extents};
 use futures::{Stream, StreamExt, stream};
 use prost::Message as _;
-use std::{pin::Pin, sync::Arc, time::Instant};
+use std::{pin::Pin, sync::Arc};
 use tokio::sync::{Semaphore, mpsc};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status, Streaming, codec::Codec as _};
+use tonic_prost::ProstCodec;
 
 /// Files of one `Load` call that are loaded at the same time.
 const MAX_LOADS: usize = 64;
@@ -34,31 +38,17 @@ const MAX_KEPT: usize = 16_384;
 #[derive(Debug)]
 pub struct WorkerService {
     engine: Arc<Engine>,
-    verifier: Verifier,
+    reads: Arc<Reads>,
     kept: Arc<Semaphore>,
 }
 
 impl WorkerService {
     pub fn new(engine: Arc<Engine>, transport: Transport) -> WorkerService {
         WorkerService {
+            reads: Arc::new(Reads::new(engine.clone(), transport)),
             engine,
-            verifier: Verifier::new(transport),
             kept: Arc::new(Semaphore::new(MAX_KEPT)),
         }
-    }
-
-    /// The file of a request, if the caller may read it.
-    fn permitted(
-        &self,
-        caller: Option<&Principal>,
-        file: Option<forebay_proto::v1::FileRef>,
-    ) -> Result<FileRef, Status> {
-        let file = file_of(file)?;
-        if let Some(caller) = caller {
-            self.verifier
-                .check(caller, &file, &self.engine.sources.view().topology)?;
-        }
-        Ok(file)
     }
 
     /// Calls `each` for every file, on a thread that may block, and adds up the results.
@@ -104,87 +94,44 @@ impl WorkerService {
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 impl frames::Method for WorkerService {
-    const PATH: &str = forebay_client::worker::READ;
+    const PATH: &str = forebay_client::read_streams::READS;
 
-    async fn answer(&self, request: Request<frames::Body>) -> Result<Answers<Bytes>, Status> {
-        let (metadata, extensions, body) = request.into_parts();
-        let asked = ReadRequest::decode(frames::message(body).await?)
-            .map_err(|error| status(Code::InvalidArgument, error.to_string()))?;
-        let messages = self
-            .read(Request::from_parts(metadata, extensions, asked))
-            .await?
-            .into_inner();
-        Ok(messages.map(|message| Ok(message?.data)).boxed())
+    async fn answer(&self, request: Request<frames::Body>) -> Result<Answers<Part>, Status> {
+        let decoder = ProstCodec::<ReadsResponse, ReadRequest>::default().decoder();
+        let request = request.map(|body| Streaming::new_request(decoder, body, None, None));
+        let part = |message: ReadsResponse| match message.code {
+            0 => Part::Bytes(message.data),
+            _ => Part::Other(message.encode_to_vec().into()),
+        };
+        let messages = self.reads(request).await?.into_inner();
+        Ok(messages.map(move |message| message.map(part)).boxed())
     }
 }
 
 #[tonic::async_trait]
 impl WorkerData for WorkerService {
+    type ReadsStream = Answers<ReadsResponse>;
     type ReadStream = Answers<ReadResponse>;
     type KeepStream = Answers<FilesResponse>;
     type ListStream = Answers<ListResponse>;
     type LoadStream = Answers<LoadFileResult>;
 
+    async fn reads(
+        &self,
+        request: Request<Streaming<ReadRequest>>,
+    ) -> Result<Response<Self::ReadsStream>, Status> {
+        self.engine.metrics.read_calls.inc();
+        let caller = caller(&request).cloned();
+        let answers = self.reads.clone().answer_each(caller, request.into_inner());
+        Ok(Response::new(answers.map(Ok).boxed()))
+    }
+
     async fn read(
         &self,
         request: Request<ReadRequest>,
     ) -> Result<Response<Self::ReadStream>, Status> {
-        let file = self.permitted(caller(&request), request.get_ref().file.clone())?;
-        let request = request.into_inner();
-        let range = request.offset..request.offset.saturating_add(request.length);
-        let reach = match request.hops {
-            0 if request.from_peer => Reach::Origin,
-            0 => Reach::Peers,
-            hops => Reach::Tree { hops },
-        };
-        let worker = (request.worker != 0).then_some(WorkerId(request.worker));
-        let member =
-            if file.size() > BROADCAST_SIZE && (worker.is_some() || request.hops > 0) {
-                let member = self.engine.crowds.join(
-                    (file.id, range.start / EXTENT_SIZE),
-                    worker,
-                    request.length,
-                    Instant::now(),
-                );
-                Some(member.ok_or_else(|| {
-                    status(Code::Busy, "many workers read the file: use the tree")
-                })?)
-            } else {
-                None
-            };
-        let engine = self.engine.clone();
-        // Otherwise the node of the reader has a worker, which counts its opens and reads.
-        let is_for_program = reach == Reach::Peers && !request.cached_only;
-        let mount = file.mount;
-        let stream = if request.cached_only {
-            let stream = ReadStream::cached(engine, file, range).await;
-            stream.map_err(|error| status(error.code, error.message))?
-        } else {
-            if range.start == 0 && !request.is_continued {
-                let by = if is_for_program {
-                    engine.metrics.opens_absent.inc();
-                    Use::Open { is_whole: false }
-                } else {
-                    Use::Peer
-                };
-                engine.sources.count_use(&file, by);
-            }
-            ReadStream::new(engine, file, range, reach, !request.is_continued).await
-        };
-        let engine = self.engine.clone();
-        let pieces = stream.pieces().map(move |piece| {
-            let _member = &member;
-            match piece {
-                Ok(data) => {
-                    if is_for_program {
-                        engine.sources.count_read(mount, data.len() as u64);
-                    }
-                    Ok(ReadResponse { data })
-                }
-                Err(Error { code, message, .. }) => Err(status(code, message)),
-            }
-        });
-        Ok(Response::new(pieces.boxed()))
+        self.engine.metrics.read_calls.inc();
+        compat::read(&self.reads, request).await
     }
 
     async fn list(
@@ -208,7 +155,9 @@ impl WorkerData for WorkerService {
         &self,
         request: Request<KeepRequest>,
     ) -> Result<Response<Self::KeepStream>, Status> {
-        let file = self.permitted(caller(&request), request.get_ref().file.clone())?;
+        let file = self
+            .reads
+            .permitted(caller(&request), request.get_ref().file.clone())?;
         let (store, pages) = (&self.engine.store, &request.get_ref().pages);
         let place = self
             .kept
@@ -389,11 +338,6 @@ async fn load(
             ..LoadFileResult::default()
         },
     })
-}
-
-fn file_of(file: Option<forebay_proto::v1::FileRef>) -> Result<FileRef, Status> {
-    file.ok_or_else(|| status(Code::InvalidArgument, "the request names no file"))?
-        .try_into()
 }
 
 fn files_of(request: Request<FilesRequest>) -> Vec<FileId> {

@@ -7,5 +7,6 @@ mod list;
 pub mod local;
 mod put;
 mod read_stream;
+pub(crate) mod reads;
 pub mod socket;
 mod verifier;

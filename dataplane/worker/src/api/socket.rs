@@ -2,7 +2,7 @@
 //! connection is one [`LocalSession`]; file descriptors are passed as `SCM_RIGHTS`.
 
 use super::local::LocalSession;
-use crate::engine::Engine;
+use crate::engine::{Engine, is_single_page};
 use anyhow::Context as _;
 use forebay_client::{
     DraftRecord, Due, Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker,
@@ -161,6 +161,7 @@ impl Connection {
                 return None;
             }
             Some(Call::Identify(_)) => self.session.id().await.map(identified),
+            Some(Call::LoadOrRefer(load)) => self.load_or_refer(load),
             Some(Call::Open(open)) => self.open(open).await,
             Some(Call::OpenTagged(open)) => self.open_tagged(open).await,
             Some(Call::Spill(mount)) => {
@@ -243,10 +244,7 @@ impl Connection {
     async fn open(&self, v1::LocalOpen { file, may_stream }: v1::LocalOpen) -> Result<Answer> {
         let file = file_ref(file.ok_or_else(|| invalid("open without a file"))?)?;
         if may_stream && let Some(homes) = self.session.engine.refer(&file) {
-            let homes = Some(v1::LocalHomes {
-                worker: homes.worker.0,
-                addresses: homes.addresses.iter().map(ToString::to_string).collect(),
-            });
+            let homes = Some(homes.into());
             return Ok((
                 LocalResponse {
                     homes,
@@ -256,6 +254,20 @@ impl Connection {
             ));
         }
         self.session.open(&file).await.map(opened)
+    }
+
+    fn load_or_refer(&self, load: v1::LocalLoad) -> Result<Answer> {
+        let (engine, mut response) = (&self.session.engine, LocalResponse::default());
+        let mut loaded = Vec::new();
+        for (at, file) in (0..).zip(load.files) {
+            let file = file_ref(file)?;
+            match is_single_page(&file).then(|| engine.refer(&file)).flatten() {
+                Some(homes) => drop(response.referred.insert(at, homes.into())),
+                None => loaded.push(file),
+            }
+        }
+        engine.load_ahead(loaded);
+        Ok((response, None))
     }
 
     async fn open_tagged(&self, open: v1::LocalTagged) -> Result<Answer> {

@@ -26,6 +26,8 @@ pub struct Metrics {
     pub bytes_replicated: Counter,
     /// Requests on the socket of this node.
     pub socket_calls: Counter,
+    /// Calls of other nodes that carry reads.
+    pub read_calls: Counter,
     /// Bytes received from under stores.
     pub bytes_from_ufs: Counter,
     /// Bytes that programs have read, with all of each completely cached file that they opened.
@@ -132,6 +134,11 @@ impl Metrics {
             "socket_calls",
             "Requests on the socket of this node, without polls of the upload queue",
             &self.socket_calls,
+        );
+        count(
+            "read_calls",
+            "Calls that other nodes have opened for reads; one serves many",
+            &self.read_calls,
         );
         count(
             "ufs_requests",

@@ -196,10 +196,10 @@ impl frames::Method for Service {
     async fn answer(
         &self,
         request: Request<frames::Body>,
-    ) -> std::result::Result<Answers<Bytes>, Status> {
-        self.write(request.map(|body| frames::pieces(body).boxed()))
-            .await
-            .map_err(to_status)
+    ) -> std::result::Result<Answers<frames::Part>, Status> {
+        let written = self.write(request.map(|body| frames::pieces(body).boxed()));
+        let answer = written.await.map_err(to_status)?;
+        Ok(answer.map(|piece| piece.map(frames::Part::Bytes)).boxed())
     }
 }
 

@@ -153,13 +153,6 @@ impl Fetch {
                             .sources
                             .count_from_store(&self.file, bytes.len() as u64),
                     }
-                    if self.range.is_empty()
-                        && let Step::Peer(.., ask) = step
-                    {
-                        // Dropping an answer before its end resets the stream, and `h2` closes a connection, with all
-                        // requests on it, when it has counted 1,024 resets.
-                        let _end = in_time(*ask, pieces.next()).await;
-                    }
                     return Ok(Some(bytes));
                 }
                 Ok(Some(Err(error))) | Err(error) => error,
@@ -176,7 +169,7 @@ impl Fetch {
         Ok(None)
     }
 
-    /// Asks the next source, and waits for the head of its answer. [`Fetch::next`] does so when it has to.
+    /// Sends a request to the next source. [`Fetch::next`] does so when it has to.
     pub(crate) async fn open(&mut self) -> Result<()> {
         if self.steps.is_empty() {
             let none = || Error::new(Code::Unavailable, "no reachable source has the file");
@@ -268,7 +261,7 @@ impl Fetch {
             Ask::Cached => request.cached_only = true,
             Ask::Scratch => {}
         }
-        let answer = self.sources.workers.read(address, &request);
+        let answer = self.sources.workers.read(address, request);
         let address = address.clone();
         let wrong = move |status: tonic::Status| {
             let text = format!("worker {address}: {}", status.message());

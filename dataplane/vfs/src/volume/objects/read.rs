@@ -210,7 +210,7 @@ impl Objects {
         self.catch_up().await.map(|()| page)
     }
 
-    /// Has files cached on this node, in their order, because they will be read soon.
+    /// Has files brought to this node, in their order, because they will be read soon.
     pub async fn ahead(&self, paths: Vec<String>) {
         let paths = paths
             .into_iter()
