@@ -23,12 +23,14 @@ pub(crate) async fn run(dialer: &Dialer, args: &DrainArgs) -> Result<(), Failure
     let mut stop = StopSignals::for_command()?;
     let started = Instant::now();
     let mut view = View::new(args.cluster.json);
+    let mut starts_pass = true;
     let job = loop {
         let ask = || {
             let mut admin = master.admin();
             let request = DrainRequest {
                 worker: args.worker.clone(),
                 lease_s: LEASE_S,
+                starts_pass,
             };
             async move { admin.drain(request).await }
         };
@@ -37,6 +39,7 @@ pub(crate) async fn run(dialer: &Dialer, args: &DrainArgs) -> Result<(), Failure
             .await
             .map_err(explain)?
             .into_inner();
+        starts_pass = false;
         if !matches!(job.state(), State::Waiting | State::Running) {
             break job;
         }

@@ -53,6 +53,13 @@ fn hits(c: &WorkerCounters) -> (u64, u64) {
     (c.opens_whole, opens)
 }
 
+/// What to say if workers are gone that hold scratch files.
+pub(crate) fn lost_scratch(report: &ReportResponse) -> Option<String> {
+    let files: u64 = report.usage.iter().map(|mount| mount.lost_files).sum();
+    let text = "scratch files are on workers that are gone: start those again, or remove the files";
+    (files > 0).then(|| format!("{files} {text}"))
+}
+
 fn print(report: &ReportResponse) {
     println!("cluster     {}", report.cluster);
     if !report.loss.is_empty() {
@@ -60,6 +67,9 @@ fn print(report: &ReportResponse) {
             "lost        {}; see 'forebay release-lost --help'",
             report.loss
         );
+    }
+    if let Some(lost) = lost_scratch(report) {
+        println!("scratch     {lost}");
     }
     if !report.disk_warning.is_empty() {
         println!(

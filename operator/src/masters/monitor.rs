@@ -343,6 +343,7 @@ async fn drain(
     let request = v1::DrainRequest {
         worker,
         lease_s: DRAIN_LEASE_S,
+        starts_pass: false,
     };
     let job = match timeout(RESPONSE, admin.drain(request)).await {
         Ok(Ok(job)) => Ok(job.into_inner()),

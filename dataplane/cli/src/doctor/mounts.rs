@@ -79,7 +79,7 @@ pub(super) async fn disks(master: &Master, check: &str) -> Vec<Finding> {
             )];
         }
     };
-    let mut findings = Vec::new();
+    let mut findings = Vec::from_iter(crate::report::lost_scratch(&report).map(problem));
     if !report.disk_warning.is_empty() {
         findings.push(problem(format!(
             "{}: free space, or enlarge the disk",

@@ -9,15 +9,17 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_proto::v1::{
-    LoadListRequest, LoadRequest, RemoveWarmupRequest, StartWarmupRequest, WarmupSpec,
-    WarmupsRequest,
+    LevelsRequest, LoadListRequest, LoadRequest, RemoveWarmupRequest, StartWarmupRequest,
+    WarmupSpec, WarmupsRequest,
 };
+use forebay_types::Level;
 use std::{
     ffi::OsStr,
     fs::File,
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     io::{self, Read},
-    path::Path,
+    os::unix::ffi::OsStringExt as _,
+    path::{self, Path},
     time::Duration,
 };
 use tokio::time::sleep;
@@ -45,11 +47,12 @@ impl List {
             return Ok(None);
         };
         let path = Path::new(name);
+        let top = Path::new(&args.path);
         let failed = |error| Failure::run(format!("cannot read {}: {error}", path.display()));
         let list = match File::open(path) {
             _ if args.follow => List::InTree(at(name)?.path),
-            _ if name == "-" => List::Text(read(io::stdin()).map_err(failed)?),
-            Ok(file) => List::Text(read(file).map_err(failed)?),
+            _ if name == "-" => List::Text(relative(&read(io::stdin()).map_err(failed)?, top)),
+            Ok(file) => List::Text(relative(&read(file).map_err(failed)?, top)),
             Err(error) => List::InTree(at(name).map_err(|_| failed(error))?.path),
         };
         Ok(Some(list))
@@ -79,6 +82,20 @@ fn read(from: impl Read) -> io::Result<Bytes> {
     Ok(text.into())
 }
 
+/// Removes the local path of a directory from the lines that start with it, as those of `find` do.
+fn relative(text: &Bytes, directory: &Path) -> Bytes {
+    let Some(top) = path::absolute(directory)
+        .ok()
+        .filter(|it| it.is_dir() && it.parent().is_some())
+    else {
+        return text.clone();
+    };
+    let top = top.join("").into_os_string().into_vec();
+    let lines = text.split_inclusive(|byte| matches!(byte, b'\n' | b'\r'));
+    let lines = lines.map(|line| line.strip_prefix(&top[..]).unwrap_or(line));
+    lines.collect::<Vec<_>>().concat().into()
+}
+
 /// Has the masters follow the list at a path of the tree, until this process is stopped.
 pub(super) async fn follow(
     target: &Target,
@@ -104,6 +121,19 @@ pub(super) async fn follow(
         }),
     };
     let master = &target.master;
+    let levels = || async { master.admin().levels(LevelsRequest {}).await };
+    // Older ones would ignore the list, and load all files.
+    if master
+        .retrying("follow the list", levels)
+        .await?
+        .get_ref()
+        .highest
+        < Level::V0_5.0
+    {
+        return Err(Failure::run(
+            "masters before version 0.5 cannot follow a list: upgrade them",
+        ));
+    }
     let start = || async { master.admin().start_warmup(request.clone()).await };
     master.retrying("follow the list", start).await?;
     eprintln!("following {}; Ctrl-C stops", shown(list));

@@ -11,7 +11,10 @@ use forebay_proto::{
 };
 use futures::stream;
 use globset::Glob;
-use std::time::{Duration, Instant};
+use std::{
+    convert::Infallible,
+    time::{Duration, Instant},
+};
 use tokio::time::sleep;
 use tonic::{Status, Streaming};
 
@@ -19,6 +22,7 @@ use tonic::{Status, Streaming};
 /// restarts in a row without progress fail the command.
 const MAX_RESTARTS: u32 = 3;
 const RESTART_DELAY: Duration = Duration::from_millis(300);
+const LOOKUPS_SHOWN: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(
     target: &Target,
@@ -27,11 +31,7 @@ pub(super) async fn run(
     json: bool,
 ) -> Result<(), Failure> {
     match &list {
-        Some(List::InTree(path)) if args.follow => {
-            // This finds out whether the masters can read the list. Older ones would load all files.
-            drop(start(target, args, list.as_ref()).await?);
-            follow(target, args, path, json).await
-        }
+        Some(List::InTree(path)) if args.follow => follow(target, args, path, json).await,
         list => load(target, args, list.as_ref(), json).await,
     }
 }
@@ -50,7 +50,11 @@ async fn load(
     }
     let mut stop = StopSignals::for_command()?;
     let started = Instant::now();
-    let mut progress = start(target, args, list).await?;
+    let mut progress = tokio::select! {
+        progress = start(target, args, list) => progress?,
+        never = show_lookups(started), if list.is_some() && !json => match never {},
+        () = stop.wait() => return Err(Failure::run("interrupted before any file was loaded")),
+    };
     let mut view = View::new(json);
     let mut last = JobProgress::default();
     let mut restarts = 0;
@@ -122,6 +126,15 @@ async fn start(
         }
     };
     Ok(target.master.retrying("load", start).await?.into_inner())
+}
+
+/// The leader starts the job once it has found all files of the list, which takes minutes for millions.
+async fn show_lookups(started: Instant) -> Infallible {
+    loop {
+        sleep(LOOKUPS_SHOWN).await;
+        let seconds = started.elapsed().as_secs();
+        eprintln!("looking up the files of the list, {seconds} s");
+    }
 }
 
 /// Whether the job ended because its master stopped or lost leadership.

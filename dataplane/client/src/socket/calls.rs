@@ -302,7 +302,7 @@ impl LocalWorker for SocketWorker {
                 }
                 // Workers up to version 0.4 lack the call.
                 Ok(Err(error)) if error.code == Code::Unsupported => {
-                    self.load_ahead(batch.to_vec())
+                    self.load_ahead(batch.to_vec());
                 }
                 Ok(Err(_)) | Err(_) => break,
             }

@@ -145,7 +145,7 @@ impl WorkerData for Service {
                     Ok(piece) => message.data = piece.data,
                     Err(status) => {
                         (message.code, message.reason) =
-                            (code_of(&status) as u32, status.message().into())
+                            (code_of(&status) as u32, status.message().into());
                     }
                 }
                 Ok(message)

@@ -3,6 +3,7 @@
 use crate::{metrics::Metrics, raft::proposer::Proposer, workers::fleet::Fleet};
 use forebay_namespace::{jobs::table::Jobs, tree::Namespace};
 use std::sync::Arc;
+use tokio::sync::RwLock;
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -12,4 +13,6 @@ pub(crate) struct JobContext {
     pub(crate) fleet: Fleet,
     pub(crate) proposer: Arc<Proposer>,
     pub(crate) metrics: Arc<Metrics>,
+    /// Read by a drain from its last look at the target of a scratch file until the move is recorded.
+    pub(crate) moving_scratch: Arc<RwLock<()>>,
 }

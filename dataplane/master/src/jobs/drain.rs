@@ -2,13 +2,17 @@
 //!
 //! The worker stays in the topology and keeps serving, so a drain needs no undo.
 
-use super::{context::JobContext, hand_over::HandOver, scratch::Evacuation};
+use super::{
+    context::JobContext,
+    hand_over::HandOver,
+    scratch::{Evacuation, holds_files},
+};
 use forebay_client::{Topology, WorkerInfo};
 use forebay_namespace::{
     error::{Error, Result},
     jobs::table::{Job, Kind, Spec, Work},
 };
-use forebay_proto::v1;
+use forebay_proto::v1::{self, job::State};
 use forebay_types::{Code, WorkerId};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -22,8 +26,9 @@ const PAUSE: Duration = Duration::from_secs(6);
 /// After them, until all is tried again.
 const LONG_PAUSE: Duration = Duration::from_mins(5);
 
-/// Starts to drain a worker unless that is under way, and returns the job.
-pub(crate) fn ensure(context: &JobContext, request: &v1::DrainRequest) -> Result<v1::Job> {
+/// Starts to drain a worker unless that is under way, and returns the job. That rests without failures only if the
+/// worker holds no scratch file.
+pub(crate) async fn ensure(context: &JobContext, request: &v1::DrainRequest) -> Result<v1::Job> {
     let found = context
         .fleet
         .workers()
@@ -47,7 +52,19 @@ pub(crate) fn ensure(context: &JobContext, request: &v1::DrainRequest) -> Result
         context: context.clone(),
         worker,
     };
-    Ok(context.jobs.ensure(spec, work).to_wire())
+    let job = context.jobs.ensure(spec, work);
+    let found = job.to_wire();
+    let has_failures = found
+        .progress
+        .as_ref()
+        .is_some_and(|it| it.files_failed > 0);
+    if found.state() != State::Watching
+        || !request.starts_pass && (has_failures || !holds_files(context, worker).await?)
+    {
+        return Ok(found);
+    }
+    job.resume();
+    Ok(job.to_wire())
 }
 
 struct Drain {
@@ -125,8 +142,7 @@ impl Work for Drain {
             if attempts < ATTEMPTS {
                 sleep(PAUSE).await;
             } else {
-                job.rest(begun).await;
-                sleep(LONG_PAUSE).await;
+                job.pause(LONG_PAUSE).await;
             }
         }
     }

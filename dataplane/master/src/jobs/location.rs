@@ -22,8 +22,11 @@ pub(crate) async fn location(
     let answers = fleet.ask_all("stat", &[file.id], call).await?;
     let mut replicas = Vec::new();
     for (worker, answer) in answers {
-        let found = answer.files.into_iter().next().unwrap_or_default();
+        let mut found = answer.files.into_iter().next().unwrap_or_default();
         let home = homes.contains(&worker.id);
+        if home && file.scratch_content().is_some() {
+            found.cached_bytes = file.size();
+        }
         if found.cached_bytes > 0 || found.pinned || home {
             replicas.push(Replica {
                 worker: worker.id.0,
@@ -41,8 +44,11 @@ pub(crate) async fn location(
     })
 }
 
-/// The first home of every extent.
+/// The first home of every extent, or the worker that holds a scratch file.
 pub(crate) fn homes(fleet: &Fleet, file: &FileRef) -> BTreeSet<WorkerId> {
+    if let Some(content) = file.scratch_content() {
+        return [content.worker].into();
+    }
     let topology = fleet.topology();
     (0..file.size().div_ceil(EXTENT_SIZE).max(1))
         .filter_map(|extent| {

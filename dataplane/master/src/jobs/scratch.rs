@@ -5,14 +5,20 @@ use forebay_client::{Topology, WorkerInfo};
 use forebay_meta::Command;
 use forebay_namespace::{
     error::{Error, Result, blocking},
-    jobs::{table::Job, walk::Filter},
+    jobs::{
+        table::{self, Job},
+        walk::Filter,
+    },
     ports::Journal as _,
 };
 use forebay_proto::v1::{CopyTask, copy_event::Kind};
 use forebay_types::{Code, FileRef, Ino, MountId, ScratchContent, WorkerId};
 use futures::{StreamExt as _, stream};
-use std::{collections::BTreeMap, time::Instant};
-use tokio::sync::mpsc;
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+use tokio::{sync::mpsc, time::sleep};
 use tokio_stream::wrappers::ReceiverStream;
 
 /// Files that are looked at together, and of which some are moved at the same time.
@@ -20,6 +26,10 @@ const BATCH: usize = 1_024;
 const PARALLEL: usize = 16;
 /// Workers that are asked to take a content.
 const TARGETS: usize = 3;
+/// A worker is left by its scratch files if it has got no new one for this long, …
+const QUIET: Duration = Duration::from_secs(3);
+/// … after this many moves of all of them at most.
+const ROUNDS: u32 = 3;
 
 /// By mount, the files whose worker is not live. None while workers may still be looking for a new leader.
 pub(crate) async fn lost_files(
@@ -31,6 +41,11 @@ pub(crate) async fn lost_files(
     }
     let live = context.fleet.ids();
     count(context, move |worker| !live.contains(&worker)).await
+}
+
+/// Whether a worker holds the content of a scratch file.
+pub(super) async fn holds_files(context: &JobContext, worker: WorkerId) -> Result<bool> {
+    Ok(!count(context, move |it| it == worker).await?.is_empty())
 }
 
 async fn count(
@@ -49,8 +64,31 @@ pub(super) struct Evacuation<'a> {
 }
 
 impl Evacuation<'_> {
-    /// Moves what the source holds now. Failures are those of the job.
+    /// Moves what the source holds, and what it gets meanwhile. Failures are those of the job.
     pub(super) async fn run(&self) -> Result<()> {
+        // Other drains may have chosen the source as a target before this one began.
+        drop(self.context.moving_scratch.write().await);
+        for _ in 0..ROUNDS {
+            if !holds_files(self.context, self.source).await? {
+                return Ok(());
+            }
+            self.job.resume();
+            self.for_each_held(|file| self.relocate(file)).await?;
+            if self.job.progress().files_failed > 0 {
+                return Ok(());
+            }
+            sleep(QUIET).await;
+        }
+        let why = "a program on the node keeps writing scratch files, which would be lost: stop it";
+        self.for_each_held(|file| async move { self.fail(file.id.ino, why.to_owned()) })
+            .await
+    }
+
+    /// Calls `each` for the files whose content the source holds, and counts them.
+    async fn for_each_held<F: Future<Output = ()>>(
+        &self,
+        each: impl Fn(FileRef) -> F,
+    ) -> Result<()> {
         let namespace = &self.context.namespace;
         let source = self.source;
         for mount in count(self.context, move |worker| worker == source)
@@ -67,8 +105,10 @@ impl Evacuation<'_> {
                 top,
                 Filter::within(mount),
                 async |files| {
-                    let moves = stream::iter(files).map(|file| self.relocate(file.id.ino));
-                    moves.buffer_unordered(PARALLEL).count().await;
+                    let held = files.into_iter().filter_map(|file| self.held(file.id.ino));
+                    stream::iter(held)
+                        .for_each_concurrent(PARALLEL, &each)
+                        .await;
                     Ok(())
                 },
             )
@@ -77,53 +117,58 @@ impl Evacuation<'_> {
         Ok(())
     }
 
-    async fn relocate(&self, ino: Ino) {
-        let namespace = &self.context.namespace;
-        // It may have been removed, or moved under another of its names.
-        let Ok(file) = namespace.file(ino, false) else {
-            return;
-        };
-        let Some(original) = file.scratch_content().filter(|it| it.worker == self.source) else {
-            return;
-        };
+    /// A file may have been removed since the walk found it, or moved under another of its names.
+    fn held(&self, ino: Ino) -> Option<FileRef> {
+        let file = self.context.namespace.file(ino, false).ok()?;
+        if file.scratch_content()?.worker != self.source {
+            return None;
+        }
         self.job.update(|progress| {
             progress.files_total += 1;
             progress.bytes_total += file.size();
         });
-        let moved = async {
-            let copy = self.copy(&file).await?;
-            let command = Command::MoveContent {
-                ino,
-                original,
-                copy,
-            };
-            self.context.proposer.propose(command).await
-        };
-        match moved.await {
-            Err(error) if namespace.file(ino, false).is_ok_and(|now| now == file) => {
-                let path = namespace
-                    .meta()
-                    .path(ino)
-                    .ok()
-                    .flatten()
-                    .unwrap_or_default();
-                let why = format!("cannot move a scratch file, which would be lost: {error}");
-                self.job.fail(path.into(), why);
-            }
-            _ => self.job.done(file.size()),
-        }
+        Some(file)
     }
 
-    /// Has the first of its homes that can do so hold a copy.
-    async fn copy(&self, file: &FileRef) -> Result<ScratchContent> {
-        let mut copied = Err(Error::new(Code::Unavailable, "no worker is left"));
-        for target in self.targets.homes(file.id, 0).into_iter().take(TARGETS) {
-            copied = self.copy_to(target, file).await;
-            if copied.is_ok() {
-                break;
+    fn fail(&self, ino: Ino, why: String) {
+        let path = self.context.namespace.meta().path(ino).ok().flatten();
+        self.job.fail(path.unwrap_or_default().into(), why);
+    }
+
+    /// Moves the content to the first of its homes that can take it.
+    async fn relocate(&self, file: FileRef) {
+        let (ino, namespace) = (file.id.ino, &self.context.namespace);
+        let mut failure = no_worker();
+        let homes = self.targets.homes(file.id, 0).into_iter();
+        for target in homes.filter(|it| self.stays(it)).take(TARGETS) {
+            match self.move_to(target, &file).await {
+                Err(error) if namespace.file(ino, false).is_ok_and(|now| now == file) => {
+                    failure = error
+                }
+                _ => return self.job.done(file.size()),
             }
         }
-        copied
+        self.fail(
+            ino,
+            format!("cannot move a scratch file, which would be lost: {failure}"),
+        );
+    }
+
+    fn stays(&self, worker: &WorkerInfo) -> bool {
+        let leaving = self.context.jobs.active(table::Kind::Drain);
+        !leaving.contains(&worker.id.to_string())
+    }
+
+    async fn move_to(&self, target: &WorkerInfo, file: &FileRef) -> Result<()> {
+        let copy = self.copy_to(target, file).await?;
+        let _moving = self.context.moving_scratch.read().await;
+        let original = file.scratch_content().filter(|_| self.stays(target));
+        let command = Command::MoveContent {
+            ino: file.id.ino,
+            original: original.ok_or_else(no_worker)?,
+            copy,
+        };
+        self.context.proposer.propose(command).await.map(drop)
     }
 
     async fn copy_to(&self, target: &WorkerInfo, file: &FileRef) -> Result<ScratchContent> {
@@ -155,4 +200,11 @@ impl Evacuation<'_> {
         let own = copy.filter(|it| it.worker == target.id && it.mount == file.mount);
         own.ok_or_else(|| Error::new(Code::Unavailable, "the worker has ended the copy early"))
     }
+}
+
+fn no_worker() -> Error {
+    Error::new(
+        Code::Unavailable,
+        "no worker is left that could take it: add one",
+    )
 }

@@ -179,6 +179,7 @@ impl MasterContext {
             fleet: fleet.clone(),
             proposer: proposer.clone(),
             metrics: self.metrics.clone(),
+            moving_scratch: Arc::default(),
         };
         shutdown.spawn(replicate::run(context.clone()));
         shutdown.spawn(pin::sweep(context.clone()));

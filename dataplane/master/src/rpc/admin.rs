@@ -504,10 +504,8 @@ impl Admin for AdminService {
     ) -> std::result::Result<Response<v1::Job>, Status> {
         self.metrics.call("Drain");
         let term = self.settled_term().await?;
-        Ok(Response::new(drain::ensure(
-            &term.context,
-            request.get_ref(),
-        )?))
+        let job = drain::ensure(&term.context, request.get_ref()).await?;
+        Ok(Response::new(job))
     }
 
     async fn cancel_job(

@@ -149,17 +149,15 @@ impl Reads {
 impl Conversation {
     /// The reader finds the end of an answer by counting. So an answer has exactly its bytes, or fewer and a failure.
     async fn next(&mut self) -> Option<Result<Bytes, Status>> {
-        let (mut pieces, left) = match self.answer.take() {
-            Some(answer) => answer,
-            None => {
-                let request = self.request().await?;
-                let length = length_of(&request);
-                match self.reads.answer(self.caller.as_ref(), request).await {
-                    Ok(pieces) => (pieces, length),
-                    Err(refusal) => return Some(Err(refusal)),
-                }
+        if self.answer.is_none() {
+            let request = self.request().await?;
+            let length = length_of(&request);
+            match self.reads.answer(self.caller.as_ref(), request).await {
+                Ok(pieces) => self.answer = Some((pieces, length)),
+                Err(refusal) => return Some(Err(refusal)),
             }
-        };
+        }
+        let (mut pieces, left) = self.answer.take()?;
         Some(match pieces.next().await {
             Some(Ok(piece)) if piece.len() as u64 <= left => {
                 let left = left - piece.len() as u64;

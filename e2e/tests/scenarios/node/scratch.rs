@@ -5,8 +5,8 @@ use super::{
     writing::{volume_at, write_while_replaced},
     *,
 };
-use crate::releases::run;
-use std::os::unix::fs::MetadataExt as _;
+use crate::releases::command;
+use std::{os::unix::fs::MetadataExt as _, thread};
 
 /// A volume of a new scratch mount for each worker, as on different nodes.
 pub(super) fn volumes<const WORKERS: usize>(node: &Node) -> [PathBuf; WORKERS] {
@@ -102,6 +102,58 @@ fn lost_files(node: &Node) -> u64 {
     report.usage.iter().map(|mount| mount.lost_files).sum()
 }
 
+/// Runs `forebay drain`. An error is what that has printed.
+fn drain(node: &Node, worker: usize) -> Result<(), String> {
+    let master = node.playground.role("master").next().unwrap();
+    let words = format!("drain {}", node.worker(worker).address.as_ref().unwrap());
+    let ended = command(master.address.as_ref().unwrap(), &words)
+        .run()
+        .unwrap();
+    let said = String::from_utf8(ended.stderr).unwrap();
+    ended.status.success().then_some(()).ok_or(said)
+}
+
+#[test]
+fn workers_that_are_drained_together_send_nothing_to_each_other() {
+    let node = Node::in_cluster(1, 3);
+    let [here, _, there] = volumes(&node);
+    node.await_workers();
+    Program::start(&here).run("for n in range(60): write(str(n), bytes([n]) * 3_000_000)");
+    thread::scope(|scope| {
+        let first = scope.spawn(|| drain(&node, 0));
+        eventually("the second worker gets files", PATIENCE, || {
+            fs::read_dir(node.cache(1, "scratch")).is_ok_and(|mut it| it.next().is_some())
+        });
+        drain(&node, 1).unwrap();
+        node.signal_worker(1, Signal::KILL);
+        first.join().unwrap().unwrap();
+    });
+    node.signal_worker(0, Signal::KILL);
+    Program::start(&there)
+        .run("assert all(open(str(n), 'rb').read() == bytes([n]) * 3_000_000 for n in range(60))");
+}
+
+#[test]
+fn a_drain_fails_while_a_program_keeps_writing_and_succeeds_afterwards() {
+    let node = Node::in_cluster(1, 2);
+    let [here, there] = volumes(&node);
+    node.await_workers();
+    let mut writer = Program::start(&here);
+    writer.run("import threading; log = open('log', 'wb', 0); stop = threading.Event()");
+    writer.run("append = lambda: (log.write(b'1'), os.fsync(log), stop.wait(0.3))[2]; append()");
+    writer
+        .run("thread = threading.Thread(target=lambda: list(iter(append, True))); thread.start()");
+    let refusal = drain(&node, 0).unwrap_err();
+    assert!(
+        refusal.contains("/ns/x/log: a program on the node keeps writing"),
+        "{refusal}"
+    );
+    writer.run("stop.set(); thread.join(); log.write(b'2'); log.close()");
+    drain(&node, 0).unwrap();
+    node.signal_worker(0, Signal::KILL);
+    Program::start(&there).run("assert open('log').read().lstrip('1') == '2'");
+}
+
 #[test]
 fn a_drain_moves_the_contents_under_readers_and_writers() {
     let node = Node::in_cluster(1, 2);
@@ -118,26 +170,10 @@ fn a_drain_moves_the_contents_under_readers_and_writers() {
     let mut reader = Program::start(&there);
     reader.run("large = open('link', 'rb', 0)");
 
-    let master = node
-        .playground
-        .role("master")
-        .next()
-        .unwrap()
-        .address
-        .as_ref()
-        .unwrap();
-    let drain = || {
-        run(
-            master,
-            &format!("drain {}", node.worker(0).address.as_ref().unwrap()),
-        )
-    };
-    drain();
+    drain(&node, 0).unwrap();
     writer.run("log.write(b'2'); log.close()");
     writer.end();
-    eventually("it holds nothing", PATIENCE, || {
-        names(&node.cache(0, "scratch")).is_empty()
-    });
+    drain(&node, 0).unwrap();
     node.signal_worker(0, Signal::KILL);
 
     reader.run("assert large.read() == b'abc' * 7_000_000");

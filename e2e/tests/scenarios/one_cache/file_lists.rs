@@ -6,6 +6,7 @@ use crate::{
     writing::PATIENCE,
 };
 use forebay_proto::v1;
+use forebay_testkit::process::Forebay;
 use std::{fmt::Write as _, fs};
 
 fn is_pinned(cluster: &Cluster, path: &str) -> bool {
@@ -49,6 +50,15 @@ fn a_list_loads_its_files_also_new_ones_and_reports_the_missing() {
     ] {
         assert!(said.contains(part), "{part}: {said}");
     }
+
+    let top = cluster.at(0, "t");
+    fs::write(&local, top.join("day=1/00003").to_str().unwrap()).unwrap();
+    let as_find_writes = Forebay::new("fs").unwrap().arg("load").arg(&top);
+    as_find_writes
+        .arg("--files-from")
+        .arg(&local)
+        .output()
+        .unwrap();
 
     cluster
         .world
@@ -122,6 +132,11 @@ fn a_followed_list_pins_what_it_names_and_what_others_want_stays_pinned() {
     assert!(follow.line(PATIENCE).unwrap().ends_with("1 failed"));
     assert_eq!(pinned(), [1, 2, 4]);
     assert!(is_pinned(&cluster, "/t/00005"));
+    cluster.world.put("t/00004", 44, 2_000);
+    cluster.fs(&["sync", "/t"]);
+    eventually("the new version is pinned", PATIENCE, || {
+        pinned() == [1, 2, 4]
+    });
 
     follow.terminate().unwrap();
     eventually("its pins end with it", PATIENCE, || pinned() == [1]);

@@ -25,6 +25,46 @@ const UNPINS_PER_AGE: u32 = 4;
 /// Passes that try files which could not be loaded.
 const ATTEMPTS: u32 = 3;
 
+/// The files from an inode number on.
+pub(super) struct NewFiles {
+    first: Ino,
+    visited: Arc<Visited>,
+    attempts: u32,
+}
+
+impl NewFiles {
+    pub(super) fn starting_at(first: Ino) -> NewFiles {
+        NewFiles {
+            first,
+            visited: Arc::default(),
+            attempts: 0,
+        }
+    }
+
+    /// One pass, over those that match a filter. They are no longer new afterwards.
+    pub(super) async fn load(
+        &mut self,
+        subject: &Subject,
+        filter: Filter,
+        job: &Job,
+    ) -> Result<()> {
+        let meta = subject.context().namespace.meta().clone();
+        let next = meta.next_ino()?;
+        let (known, new) = (self.visited.clone(), self.first..next);
+        blocking(move || known.forget(&meta, new)).await??;
+        let mut load = subject.load(filter.from(self.first)).await?;
+        load.filter.visited = Some(self.visited.clone());
+        job.restart();
+        load.work(|progress| job.report(progress)).await?;
+        self.attempts += 1;
+        if job.progress().files_failed == 0 || self.attempts >= ATTEMPTS {
+            self.first = next;
+            self.attempts = 0;
+        }
+        Ok(())
+    }
+}
+
 pub(super) struct Follow(pub(super) Subject);
 
 impl Work for Follow {
@@ -34,10 +74,10 @@ impl Work for Follow {
         }
         let (context, spec) = (self.0.context(), &self.0.row.spec);
         let interval = UNPIN_INTERVAL.min(Duration::from_secs(spec.newer_than_s) / UNPINS_PER_AGE);
-        let (mut first, mut workers, mut attempts) = (Ino(0), BTreeSet::new(), 0);
+        let mut workers = BTreeSet::new();
         // When files were last unpinned, and the cutoff at that time.
         let mut unpinned: Option<(Instant, i64)> = None;
-        let mut visited = Arc::<Visited>::default();
+        let mut new_files = NewFiles::starting_at(Ino(0));
         loop {
             context.fleet.staffed().await;
             let (begun, now_ns) = (Instant::now(), now_ns());
@@ -49,20 +89,14 @@ impl Work for Follow {
                 self.0.unpin(&spec.path, aged).await?;
                 unpinned = Some((begun, cutoff));
             }
-            let (next, present) = (context.namespace.meta().next_ino()?, context.fleet.ids());
+            let present = context.fleet.ids();
             if present != workers {
-                (first, workers, visited) = (Ino(0), present, Arc::default());
+                workers = present;
+                new_files = NewFiles::starting_at(Ino(0));
             }
-            let (meta, known) = (context.namespace.meta().clone(), visited.clone());
-            blocking(move || known.forget(&meta, first..next)).await??;
-            let mut load = self.0.load(selection(spec, now_ns)?.from(first)).await?;
-            load.filter.visited = Some(visited.clone());
-            job.restart();
-            load.work(|progress| job.report(progress)).await?;
-            attempts += 1;
-            if job.progress().files_failed == 0 || attempts >= ATTEMPTS {
-                (first, attempts) = (next, 0);
-            }
+            new_files
+                .load(&self.0, selection(spec, now_ns)?, job)
+                .await?;
             job.rest(begun).await;
         }
     }

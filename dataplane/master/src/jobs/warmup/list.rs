@@ -1,12 +1,16 @@
-//! Warm-ups whose files are named in a list. With `follow`, their run is repeated whenever that changes.
+//! Warm-ups whose files are named in a list. With `follow`, their run is repeated whenever that changes, and new
+//! versions of the files are loaded.
 
-use super::{Subject, run::Run};
+use super::{Subject, follow::NewFiles, run::Run, selection};
 use crate::raft::proposer::now_ns;
 use forebay_namespace::{
     error::Result,
-    jobs::{file_list::FileList, table::Job},
+    jobs::{
+        file_list::FileList,
+        table::{Job, rest_after},
+    },
 };
-use forebay_types::FileId;
+use forebay_types::{FileId, Ino};
 use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
@@ -91,14 +95,24 @@ impl Subject {
             .is_some_and(|end| end.files_failed > 0);
         let mut ended = Instant::now();
         let mut retries = 0;
+        let mut new_files = NewFiles::starting_at(Ino(0));
+        let mut next_pass = Instant::now();
         loop {
             job.pause(POLL).await;
             let present = (self.list_version().await, fleet.ids());
             let is_retry = has_failed && retries < RETRIES && ended.elapsed() >= RETRY;
             let has_aged = self.row.spec.newer_than_s > 0 && ended.elapsed() >= AGING;
             if present == loaded && !is_retry && !has_aged {
+                if let Some(read) = self.last_read().filter(|_| next_pass <= Instant::now()) {
+                    let begun = Instant::now();
+                    let mut listed = selection(&self.row.spec, now_ns())?;
+                    listed.list = Some(read.list);
+                    new_files.load(self, listed, job).await?;
+                    next_pass = Instant::now() + rest_after(begun);
+                }
                 continue;
             }
+            new_files = NewFiles::starting_at(self.context().namespace.meta().next_ino()?);
             retries = if present == loaded { retries + 1 } else { 0 };
             let mut again = self.clone();
             again.row.started_ns = now_ns();

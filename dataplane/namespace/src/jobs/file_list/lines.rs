@@ -108,8 +108,11 @@ impl Roots {
         let names = path.split(|byte| *byte == b'/');
         let names = names.filter(|name| !matches!(*name, b"" | b"."));
         let names: Option<Vec<_>> = names.map(|name| Name::new(name.to_vec()).ok()).collect();
-        let names = names.filter(|names| !names.is_empty());
-        names.ok_or("it is no path of a file: a name is '..', or has more than 255 bytes")
+        match names {
+            Some(names) if names.is_empty() => Err("it is a directory: name its files"),
+            Some(names) => Ok(names),
+            None => Err("it is no path of a file: a name is '..', or has more than 255 bytes"),
+        }
     }
 }
 

@@ -132,6 +132,11 @@ struct Status {
     since: Instant,
 }
 
+/// How long to rest after a pass that began at `begun`.
+pub fn rest_after(begun: Instant) -> Duration {
+    (begun.elapsed() * REST_FACTOR).clamp(REST_LIMITS.0, REST_LIMITS.1)
+}
+
 fn has_ended(state: State) -> bool {
     matches!(state, State::Done | State::Failed | State::Cancelled)
 }
@@ -318,10 +323,8 @@ impl Job {
 
     /// Sets the progress back to zero, for another pass over the files.
     pub fn restart(&self) {
+        self.resume();
         self.status.send_modify(|status| {
-            if status.state == State::Watching {
-                status.state = State::Running;
-            }
             (status.progress, status.since) = (v1::JobProgress::default(), Instant::now());
         });
     }
@@ -375,8 +378,7 @@ impl Job {
 
     /// Pauses a job that repeats its work, after a pass that began at `begun`.
     pub async fn rest(&self, begun: Instant) {
-        self.pause((begun.elapsed() * REST_FACTOR).clamp(REST_LIMITS.0, REST_LIMITS.1))
-            .await;
+        self.pause(rest_after(begun)).await;
     }
 
     /// The same for a given time.
@@ -384,7 +386,18 @@ impl Job {
         self.status.send_modify(|status| {
             (status.state, status.error) = (State::Watching, None);
         });
-        sleep(time).await;
+        let mut status = self.status.subscribe();
+        let resumed = status.wait_for(|status| status.state != State::Watching);
+        drop(timeout(time, resumed).await);
+    }
+
+    /// Ends a pause. The job counts as running until it pauses again.
+    pub fn resume(&self) {
+        self.status.send_modify(|status| {
+            if status.state == State::Watching {
+                status.state = State::Running;
+            }
+        });
     }
 
     pub fn to_wire(&self) -> v1::Job {

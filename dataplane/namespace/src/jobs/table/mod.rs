@@ -8,7 +8,7 @@ mod job;
 #[cfg(test)]
 mod tests;
 
-pub use job::{Job, Kind, Spec, Work};
+pub use job::{Job, Kind, Spec, Work, rest_after};
 
 use crate::{
     error::{Error, Result},
