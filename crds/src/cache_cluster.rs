@@ -99,6 +99,10 @@ pub struct CacheClusterSpec {
     #[schemars(length(min = 1, max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub workers: Vec<WorkerGroup>,
+    /// Where a file is cached. With `zone`, each zone caches what its pods read, so that no read crosses zones. The label
+    /// `topology.kubernetes.io/zone` of a node names its zone. Defaults to `cluster`: once for all zones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub placement: Option<FilePlacement>,
     /// Namespaces whose Datasets may use this cluster, in addition to the cluster's own. Defaults
     /// to none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -316,6 +320,17 @@ fn count_or_percent(_: &mut SchemaGenerator) -> Schema {
     let mut schema = schema::positive_int_or_string(4, "^([1-9][0-9]{0,3}|([1-9][0-9]?|100)%)$");
     schema.insert("maximum".to_owned(), 9999.into());
     schema
+}
+
+/// The workers among which a file has one home.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(inline)]
+pub enum FilePlacement {
+    /// All of them.
+    Cluster,
+    /// Those of a zone.
+    Zone,
 }
 
 /// An eviction policy.

@@ -30,6 +30,7 @@ fn sum(report: &ReportResponse) -> WorkerCounters {
     for c in report.workers.iter().filter_map(|w| w.counters.as_ref()) {
         add(&mut sum.bytes_from_cache, c.bytes_from_cache);
         add(&mut sum.bytes_from_peers, c.bytes_from_peers);
+        add(&mut sum.bytes_across_zones, c.bytes_across_zones);
         add(&mut sum.bytes_from_ufs, c.bytes_from_ufs);
         add(&mut sum.bytes_read, c.bytes_read);
         add(&mut sum.bytes_missed, c.bytes_missed);
@@ -156,6 +157,12 @@ fn print(report: &ReportResponse) {
         output::size(c.bytes_from_cache)
     );
     println!("from peers  {}", output::size(c.bytes_from_peers));
+    if c.bytes_across_zones > 0 {
+        println!(
+            "cross-zone  {}, which clouds charge for: see 'placement' of the CacheCluster",
+            output::size(c.bytes_across_zones)
+        );
+    }
     println!(
         "from store  {} in {} requests",
         output::size(c.bytes_from_ufs),
@@ -337,6 +344,7 @@ fn json(report: &ReportResponse) -> serde_json::Value {
             "byte_hit_ratio": byte_hit_ratio(c.bytes_read, c.bytes_missed),
             "bytes_from_cache": c.bytes_from_cache,
             "bytes_from_peers": c.bytes_from_peers,
+            "bytes_across_zones": c.bytes_across_zones,
             "bytes_from_ufs": c.bytes_from_ufs,
             "opens": opens,
             "opens_whole": whole,

@@ -15,6 +15,7 @@ pub mod compat;
 pub mod disk;
 pub mod draft;
 pub mod error;
+mod home_set;
 mod lanes;
 mod liveness;
 pub mod local;
@@ -39,6 +40,7 @@ pub mod worker;
 pub use calls::Calls;
 pub use draft::DraftRecord;
 pub use error::{Error, Result};
+pub use home_set::HomeSet;
 pub use local::{
     Changes, Due, Ensured, Homes, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker,
     Opened, OwnedFile, Reservation, StreamEvent, Upload, is_in_memory,

@@ -39,6 +39,8 @@ pub enum Opened {
 pub struct Homes {
     /// That of this node, on whose behalf they are asked.
     pub worker: WorkerId,
+    /// The name of its zone.
+    pub zone: String,
     /// One for each extent.
     pub addresses: Vec<Address>,
 }

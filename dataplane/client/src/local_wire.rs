@@ -103,6 +103,7 @@ impl From<Homes> for LocalHomes {
     fn from(homes: Homes) -> LocalHomes {
         LocalHomes {
             worker: homes.worker.0,
+            zone: homes.zone,
             addresses: homes.addresses.iter().map(ToString::to_string).collect(),
         }
     }
@@ -115,6 +116,7 @@ impl TryFrom<LocalHomes> for Homes {
         let addresses = homes.addresses.iter().map(|address| address.parse());
         Ok(Homes {
             worker: WorkerId(homes.worker),
+            zone: homes.zone,
             addresses: addresses.collect::<Result<_, _>>()?,
         })
     }

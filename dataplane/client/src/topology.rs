@@ -1,13 +1,10 @@
 //! The topology of the cluster: mounts and live workers, as last reported by the master.
 
-use crate::{
-    Error, Result,
-    master::Master,
-    placement::{Candidate, homes},
-};
+use crate::{Error, HomeSet, Result, master::Master, placement::Candidate};
 use forebay_proto::{convert::mount_from_wire, v1};
 use forebay_types::{Address, Code, FileId, FileRef, MountId, ShownMount, WorkerId};
 use parking_lot::Mutex;
+use prost::Message as _;
 use std::{
     collections::HashSet,
     sync::Arc,
@@ -29,6 +26,7 @@ pub struct WorkerInfo {
     pub capacity: u64,
     /// When it joined, in seconds since the Unix epoch. 0: other workers had cached nothing then.
     pub joined_s: u64,
+    pub zone: v1::Zone,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -43,7 +41,10 @@ pub struct Topology {
     pub policy: Option<v1::WorkerPolicy>,
     /// For a FUSE host with a certificate: the worker of its node.
     local_worker: Option<WorkerInfo>,
-    candidates: Vec<Candidate>,
+    /// That of this process.
+    zone: v1::Zone,
+    /// Where this process finds homes.
+    near: HomeSet,
     version: Option<v1::TopologyVersion>,
 }
 
@@ -54,28 +55,23 @@ impl Topology {
         workers: Vec<WorkerInfo>,
     ) -> Topology {
         let workers = workers.into_iter().map(Arc::new).collect();
-        Topology::of(cluster, mounts, workers)
+        Topology::of(cluster, mounts, workers, v1::Zone::default())
     }
 
     fn of(
         cluster: String,
         mounts: Vec<(MountId, ShownMount)>,
         workers: Vec<Arc<WorkerInfo>>,
+        zone: v1::Zone,
     ) -> Topology {
-        let candidates = workers
-            .iter()
-            .map(|w| Candidate {
-                id: w.id,
-                capacity: w.capacity,
-            })
-            .collect();
         Topology {
+            near: HomeSet::for_reader(&workers, &zone),
+            zone,
             cluster,
             mounts,
             workers,
             policy: None,
             local_worker: None,
-            candidates,
             version: None,
         }
     }
@@ -85,16 +81,40 @@ impl Topology {
         self.version
     }
 
+    /// The same workers for a process in another zone.
+    #[must_use]
+    pub fn seen_from(&self, zone: &v1::Zone) -> Topology {
+        Topology {
+            near: HomeSet::for_reader(&self.workers, zone),
+            zone: zone.clone(),
+            ..self.clone()
+        }
+    }
+
+    /// That of this process.
+    pub fn zone(&self) -> &v1::Zone {
+        &self.zone
+    }
+
+    /// The workers that can be homes for this process.
+    pub fn near(&self) -> &HomeSet {
+        &self.near
+    }
+
+    /// The sets of workers of which each has its own homes.
+    pub fn home_sets(&self) -> Vec<HomeSet> {
+        HomeSet::all(&self.workers)
+    }
+
+    /// Those of [`Topology::near`].
     pub fn candidates(&self) -> &[Candidate] {
-        &self.candidates
+        self.near.candidates()
     }
 
     /// The home workers for the extent of `file` at `offset`, best first.
     pub fn homes(&self, file: FileId, offset: u64) -> Vec<&WorkerInfo> {
-        homes(file, offset, &self.candidates)
-            .into_iter()
-            .map(|i| &*self.workers[i])
-            .collect()
+        let homes = self.near.first_homes(file, offset, usize::MAX);
+        homes.into_iter().map(|at| &*self.workers[at]).collect()
     }
 
     /// The workers from which a FUSE host may read the extent of `file` at `offset`, best first.
@@ -121,6 +141,7 @@ impl Topology {
                 address: worker.address.parse().map_err(bad)?,
                 capacity: worker.capacity,
                 joined_s: worker.joined_s,
+                zone: worker.zone.unwrap_or_default(),
             })
         };
         let updated_workers = answer
@@ -141,7 +162,8 @@ impl Topology {
         workers.sort_by_key(|worker| worker.id);
         // If the response has no version, the next request repeats this one.
         let version = answer.version.or(self.version.filter(|_| !answer.whole));
-        let topology = Topology::of(answer.cluster, mounts, workers);
+        let zone = answer.zone.unwrap_or_else(|| self.zone.clone());
+        let topology = Topology::of(answer.cluster, mounts, workers, zone);
         let topology = Topology {
             policy: answer.policy,
             local_worker: answer.local_worker.map(info).transpose()?,
@@ -182,8 +204,12 @@ impl Digests {
     /// Adds or removes a worker.
     pub fn toggle(&mut self, worker: &WorkerInfo) {
         let address = xxh3_64_with_seed(worker.address.to_string().as_bytes(), worker.id.0);
-        self.0[part_of(worker.id) as usize] ^=
-            xxh3_64_with_seed(&worker.capacity.to_le_bytes(), address);
+        let mut digest = xxh3_64_with_seed(&worker.capacity.to_le_bytes(), address);
+        // Without a zone, it is that of earlier versions.
+        if worker.zone != v1::Zone::default() {
+            digest = xxh3_64_with_seed(&worker.zone.encode_to_vec(), digest);
+        }
+        self.0[part_of(worker.id) as usize] ^= digest;
     }
 
     pub fn to_wire(&self) -> Vec<u64> {
@@ -305,6 +331,7 @@ mod tests {
             address: format!("127.0.0.1:{port}").parse().unwrap(),
             capacity: 1,
             joined_s: 0,
+            zone: v1::Zone::default(),
         }
     }
 
@@ -330,6 +357,7 @@ mod tests {
             address: format!("127.0.0.1:{port}"),
             capacity: 1,
             joined_s: 0,
+            zone: None,
         };
         v1::TopologyResponse {
             cluster: "c".to_owned(),
@@ -352,7 +380,7 @@ mod tests {
             (&new.workers, new.version),
             (&wanted.workers, wanted.version)
         );
-        assert_eq!(new.candidates.len(), 3);
+        assert_eq!(new.candidates().len(), 3);
         assert!(
             new.updated(response(&[], Some(version(7, 5))))
                 .unwrap()

@@ -33,7 +33,7 @@ pub mod volume;
 pub use data::{Data, seems_cached};
 pub use draft::{DirtySnapshot, DraftId, Durability, Observer, Place, Snapshot, now_ns};
 pub use handle::{ReadHandle, Source};
-pub use homes::FirstHomes;
+pub use homes::FileHomes;
 pub use locate::Located;
 pub use namespace::{Invalidation, Leased, Listed, Listing, Namespace, Resolved, Usage};
 pub use vfs::{NodeWorker, Vfs};

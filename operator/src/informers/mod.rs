@@ -7,6 +7,7 @@ pub(crate) mod secrets;
 pub(crate) mod unreadable;
 mod volumes;
 
+use crate::plan::zones::{ZONE, zones};
 use crate::{
     controller::Queue,
     informers::{
@@ -26,6 +27,7 @@ use crate::{
     },
 };
 use forebay_crds::{CacheCluster, Dataset, WarmupPolicy};
+use forebay_proto::v1::Zones;
 use futures::channel::mpsc;
 use k8s_openapi::{
     api::{
@@ -420,6 +422,13 @@ impl Informers {
             .collect()
     }
 
+    /// `None` until the nodes have been listed.
+    pub(crate) fn zones(&self, cluster: &Names) -> Option<Zones> {
+        let named = Ref::new(&cluster.key.name).within(&cluster.key.namespace);
+        let placement = self.clusters.get(&named)?.spec.placement;
+        (!self.nodes.is_empty()).then(|| zones(&self.nodes.state(), placement))
+    }
+
     /// Whether the nodes have been listed, and none has this name.
     pub(crate) fn is_deleted_node(&self, name: &str) -> bool {
         !self.nodes.is_empty() && self.nodes.get(&Ref::new(name)).is_none()
@@ -502,8 +511,10 @@ impl Queues {
 fn shrink_node(node: &mut Node) {
     let unschedulable = is_leaving(node);
     let name = node.metadata.name.take();
+    let zone = node.labels_mut().remove_entry(ZONE);
     *node = Node::default();
     node.metadata.name = name;
+    node.metadata.labels = zone.map(|zone| [zone].into());
     node.spec.get_or_insert_default().unschedulable = Some(unschedulable);
 }
 

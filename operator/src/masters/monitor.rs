@@ -25,7 +25,7 @@ use forebay_proto::{
 };
 use forebay_rpc::{Dialer, MAX_MESSAGE};
 use forebay_service::Shutdown;
-use forebay_types::{Address, Code};
+use forebay_types::{Address, Code, Level};
 use futures::future::join_all;
 use k8s_openapi::jiff::SignedDuration;
 use parking_lot::Mutex;
@@ -287,6 +287,7 @@ async fn ask(
         None => None,
     };
     if let (Some(report), Some(mut admin)) = (report, admin) {
+        set_zones(monitor, masters, admin.clone(), report.get_ref()).await;
         view.set_report(report.into_inner());
         let leaving = monitor
             .informers
@@ -321,6 +322,27 @@ async fn ask(
         view.seen
     };
     view
+}
+
+/// Tells the leader the zones of the nodes, unless it has them.
+async fn set_zones(
+    monitor: &MasterMonitor,
+    masters: &MasterGroup,
+    mut admin: AdminClient<Channel>,
+    report: &v1::ReportResponse,
+) {
+    let informers = monitor.informers.upgrade();
+    let Some(zones) = informers.and_then(|all| all.zones(masters.names())) else {
+        return;
+    };
+    // Below that level, the leader may lack the call.
+    let is_due = zones.are_separate || Level(report.level) >= Level::V0_5;
+    if is_due
+        && zones.revision != report.zones_revision
+        && let Ok(Err(refusal)) = timeout(RESPONSE, admin.set_zones(zones)).await
+    {
+        tracing::warn!(cluster = %masters.names().key, why = refusal.message(), "cannot set the zones of the nodes; retrying");
+    }
 }
 
 /// What each master that answers has of the metadata.

@@ -24,3 +24,4 @@ pub mod succession;
 pub mod unreadable;
 pub mod view;
 pub mod warmup;
+pub mod zones;

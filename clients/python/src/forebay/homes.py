@@ -36,18 +36,19 @@ def locate(paths: Sequence[StrPath], storage_options: Mapping[str, Any] | None =
             by_mount[place[0]][position] = place[1]
 
     homes: list[tuple[str, ...]] = [()] * len(paths)
-    own = None
+    own, zone = None, ""
     for point, names in by_mount.items():
         try:
-            worker, pairs = ioctls.homes(point, list(names.values()))
+            worker, limit, pairs = ioctls.homes(point, list(names.values()))
         except OSError as error:
             if error.errno == errno.ENOTTY:  # The FUSE host is older than version 0.5.
                 continue
             raise
         own = own or (str(worker) if worker else None)
+        zone = zone or (str(limit) if limit else "")
         for position, pair in zip(names, pairs, strict=True):
             homes[position] = _nodes(pair)
-    return Located(homes, own)
+    return Located(homes, own, zone)
 
 
 def _local_path(path: str, fs: ForebayFileSystem) -> str | None:

@@ -8,9 +8,10 @@ from collections.abc import Iterator
 SIZE = 8192
 # `_IOW('F', 1, char[8192])`
 _AHEAD = 0x60004601
-# `_IOWR('F', 2, char[8192])`, which answers with the own worker, and then two for each path.
+# `_IOWR('F', 2, char[8192])`, which answers with the own worker, its zone, and then two
+# workers for each path.
 _HOMES = 0xE0004602
-_MAX_LOCATED = (SIZE // 8 - 1) // 2
+_MAX_LOCATED = (SIZE // 8 - 2) // 2
 
 
 def ahead(point: str, names: list[bytes]) -> None:
@@ -19,14 +20,17 @@ def ahead(point: str, names: list[bytes]) -> None:
         pass
 
 
-def homes(point: str, names: list[bytes]) -> tuple[int, list[tuple[int, int]]]:
-    """Returns the worker of this node, and the first two homes of each file. 0 stands for none."""
-    own = 0
+def homes(point: str, names: list[bytes]) -> tuple[int, int, list[tuple[int, int]]]:
+    """Returns the worker of this node, the zone of the homes, and the first two of each file.
+
+    0 stands for none.
+    """
+    own = zone = 0
     pairs: list[tuple[int, int]] = []
     for count, answer in _call(point, _HOMES, names, most=_MAX_LOCATED):
-        own, *workers = memoryview(answer).cast("Q")[: 1 + 2 * count].tolist()
+        own, zone, *workers = memoryview(answer).cast("Q")[: 2 + 2 * count].tolist()
         pairs += zip(workers[::2], workers[1::2], strict=True)
-    return own, pairs
+    return own, zone, pairs
 
 
 def _call(point: str, code: int, names: list[bytes], most: int) -> Iterator[tuple[int, bytearray]]:

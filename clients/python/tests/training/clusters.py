@@ -87,6 +87,14 @@ class Cluster:
         self._call(url, _field(1, volume), "--http2-prior-knowledge", "--unix-socket", socket)
         self.mounts[node] = point
 
+    def set_zones(self, zones: dict[int, str], are_separate: bool) -> None:
+        """Tells the master the zone of each node, as the operator does."""
+        entries = (_field(1, f"node-{node}") + _field(2, zone) for node, zone in zones.items())
+        message = b"".join(_field(1, entry) for entry in entries) + bytes([2 << 3, are_separate])
+        files = {"cacert": "ca.crt", "cert": "tls.crt", "key": "tls.key"}
+        options = [word for key, name in files.items() for word in (f"--{key}", self._operator / name)]
+        self._call(f"https://{self._master}/forebay.v1.Admin/SetZones", message, *options)
+
     def forebay(self, *arguments: str) -> str:
         access = f"--master={self._master}", f"--certificates={self._operator}"
         return self._bed.forebay(*arguments, *access)

@@ -326,7 +326,7 @@ impl Inner {
                     .addresses
                     .get((at / EXTENT_SIZE) as usize)
                     .ok_or_else(|| Error::new(Code::Internal, "an extent has no home"))?;
-                self.stream(wanted, home, &mut at, range.end, &mut take)
+                self.stream(wanted, &homes.zone, home, &mut at, range.end, &mut take)
                     .await?;
             }
             return Ok(());
@@ -336,11 +336,12 @@ impl Inner {
         let mut topology = self.topology.get().await?;
         loop {
             let mut failure = None;
+            let zone = &topology.zone().name;
             let mut homes = topology.sources(file, at).into_iter();
             while at < range.end {
                 let Some(home) = homes.next() else { break };
                 match self
-                    .stream(wanted, &home.address, &mut at, range.end, &mut take)
+                    .stream(wanted, zone, &home.address, &mut at, range.end, &mut take)
                     .await
                 {
                     // The next extent has homes of its own.
@@ -370,7 +371,7 @@ impl Inner {
         }
     }
 
-    /// Advances `at` up to `end`, or to the end of its extent.
+    /// Advances `at` up to `end`, or to the end of its extent. `zone`: that of this node.
     async fn stream(
         &self,
         Wanted {
@@ -378,6 +379,7 @@ impl Inner {
             homes,
             is_continued,
         }: Wanted<'_>,
+        zone: &str,
         home: &Address,
         at: &mut u64,
         end: u64,
@@ -392,6 +394,7 @@ impl Inner {
             is_continued,
             from_peer: homes.is_some(),
             worker: homes.map_or(0, |homes| homes.worker.0),
+            zone: zone.to_owned(),
             ..v1::ReadRequest::default()
         };
         let limit = if homes.is_some() {

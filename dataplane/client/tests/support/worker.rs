@@ -83,6 +83,7 @@ impl FakeWorker {
             address: format!("unix:{}", self.socket.display()),
             capacity: 1 << 30,
             joined_s: 0,
+            zone: None,
         }
     }
 }

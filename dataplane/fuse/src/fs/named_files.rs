@@ -2,8 +2,8 @@
 
 use super::{failure::Result, file_system::Fs};
 use crate::inodes::Backing;
-use forebay_types::{Ino, WorkerId};
-use forebay_vfs::FirstHomes;
+use forebay_types::Ino;
+use forebay_vfs::FileHomes;
 
 impl<B: Backing> Fs<B> {
     /// Has files cached in their order. `paths` are relative to the directory; those that lead to no file are left out.
@@ -15,13 +15,8 @@ impl<B: Backing> Fs<B> {
     }
 
     /// The worker of this node, and those that cache each of these files.
-    pub(crate) async fn homes(
-        &self,
-        dir: Ino,
-        paths: Vec<Vec<u8>>,
-    ) -> Result<(Option<WorkerId>, Vec<FirstHomes>)> {
+    pub(crate) async fn homes(&self, dir: Ino, paths: Vec<Vec<u8>>) -> Result<FileHomes> {
         let dir = self.root.cluster_ino(self.namespace(), dir).await?;
-        let homes = self.vfs.homes(dir, paths).await?;
-        Ok((self.vfs.own_worker().await, homes))
+        Ok(self.vfs.homes(dir, paths).await?)
     }
 }

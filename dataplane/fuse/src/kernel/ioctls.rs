@@ -3,9 +3,10 @@
 //! They are ioctls on a directory, since these also work in mounts that are read-only, and in pods.
 
 use forebay_types::WorkerId;
-use forebay_vfs::FirstHomes;
+use forebay_vfs::FileHomes;
 use rustix::ioctl::{Opcode, Setter, ioctl, opcode};
 use std::{fs::File, io, os::fd::AsFd};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Size of the argument in bytes: paths relative to the directory, each followed by a NUL byte.
 const SIZE: usize = 8192;
@@ -15,7 +16,7 @@ pub(super) const AHEAD: Opcode = opcode::write::<[u8; SIZE]>(b'F', 1);
 /// Asks for their homes: `_IOWR('F', 2, char[8192])`.
 pub(super) const HOMES: Opcode = opcode::read_write::<[u8; SIZE]>(b'F', 2);
 /// The most files whose homes fit into the argument.
-pub(super) const MAX_LOCATED: usize = (SIZE / size_of::<u64>() - 1) / 2;
+pub(super) const MAX_LOCATED: usize = (SIZE / size_of::<u64>() - 2) / 2;
 
 pub(super) fn paths_in(argument: &[u8]) -> Vec<Vec<u8>> {
     let paths = argument.split(|byte| *byte == 0);
@@ -23,10 +24,16 @@ pub(super) fn paths_in(argument: &[u8]) -> Vec<Vec<u8>> {
     paths.map(<[u8]>::to_vec).collect()
 }
 
-/// What replaces the argument of [`HOMES`]: the worker of this node, and then two for each file. 0 stands for none.
-pub(super) fn worker_ids(own: Option<WorkerId>, homes: &[FirstHomes]) -> impl Iterator<Item = u64> {
-    let workers = [own].into_iter().chain(homes.iter().flatten().copied());
-    workers.map(|worker| worker.map_or(0, |id| id.0))
+/// What replaces the argument of [`HOMES`]: the worker of this node, a hash of the zone to which the homes are limited, and
+/// then two workers for each file. 0 stands for none.
+pub(super) fn numbers_of(found: &FileHomes) -> impl Iterator<Item = u64> {
+    let number = |worker: &Option<WorkerId>| worker.map_or(0, |id| id.0);
+    let zone = found
+        .zone
+        .as_ref()
+        .map_or(0, |name| xxh3_64(name.as_bytes()));
+    let homes = found.homes.iter().flatten().map(number);
+    [number(&found.own), zone].into_iter().chain(homes)
 }
 
 /// Has files cached that will be read soon. `paths` are relative to the open directory `dir`.

@@ -38,6 +38,16 @@ pub(crate) fn node_of<T>(request: &Request<T>) -> Option<String> {
     }
 }
 
+/// The node on which the sender of a request runs, whatever it is.
+pub(crate) fn machine_of<T>(request: &Request<T>) -> Option<&str> {
+    match caller(request)? {
+        Principal::Node(node)
+        | Principal::Gateway { node, .. }
+        | Principal::Worker { node, .. } => Some(node),
+        Principal::Master { .. } | Principal::Operator => None,
+    }
+}
+
 /// The node whose worker sent a request.
 pub(crate) fn worker_of<T>(request: &Request<T>) -> Option<String> {
     match caller(request)? {

@@ -2,9 +2,10 @@
 //!
 //! Each extent of a file goes to one home after the other, so that the under store is read once. A file for every
 //! worker goes to all at once, which then get it from each other; with a bandwidth limit, its home loads it first. A
-//! worker has at most [`WINDOW`] files at a time. When it is lost, its files go to their next homes.
+//! worker has at most [`WINDOW`] files at a time. When it is lost, its files go to their next homes. Each zone
+//! with homes of its own gets its own copies.
 
-use forebay_client::{Topology, WorkerInfo, placement::first_homes};
+use forebay_client::{HomeSet, Topology, WorkerInfo};
 use forebay_types::{
     Code, FileRef, Ino, PAGE_SIZE, PageIndex,
     page::{extents, page_count},
@@ -64,6 +65,8 @@ struct Item {
 #[derive(Debug)]
 struct Part {
     pages: Range<PageIndex>,
+    /// The position of the set of these homes.
+    set: usize,
     /// Workers with a copy.
     placed: usize,
     /// Lanes that have got it on its own, and the one of them that is asked now.
@@ -110,6 +113,7 @@ pub(crate) struct Order<'a> {
 
 pub(crate) struct Dispatch {
     topology: Topology,
+    sets: Vec<HomeSet>,
     copies: Copies,
     /// The first copy must be complete before others are made.
     is_paced: bool,
@@ -136,6 +140,7 @@ impl Dispatch {
     pub(crate) fn new(topology: Topology, copies: Copies, is_paced: bool) -> Dispatch {
         let lanes = topology.workers.iter().map(|_| Lane::default()).collect();
         Dispatch {
+            sets: topology.home_sets(),
             topology,
             copies,
             is_paced,
@@ -165,6 +170,14 @@ impl Dispatch {
         (self.lanes.len() - self.lost).max(1)
     }
 
+    /// The number of workers that get each page.
+    pub(crate) fn copies(&self) -> usize {
+        match self.copies {
+            Copies::Some(copies) => copies * self.sets.len(),
+            Copies::All => self.live(),
+        }
+    }
+
     pub(crate) fn has_room(&self) -> bool {
         self.held < (HELD * self.lanes.len().max(1)).min(HELD_MAX)
     }
@@ -186,17 +199,18 @@ impl Dispatch {
             item.twins += 1;
             return None;
         }
-        let part = |pages| Part {
-            pages,
-            placed: 0,
-            tried: Vec::new(),
-            lane: None,
+        let in_each_set = |pages: Range<PageIndex>| {
+            (0..self.sets.len()).map(move |set| Part {
+                pages: pages.clone(),
+                set,
+                placed: 0,
+                tried: Vec::new(),
+                lane: None,
+            })
         };
+        let parts = parts(file.size(), self.is_isolated).into_iter();
         let item = Item {
-            parts: parts(file.size(), self.is_isolated)
-                .into_iter()
-                .map(part)
-                .collect(),
+            parts: parts.flat_map(in_each_set).collect(),
             file,
             twins: 0,
             cached_before: true,
@@ -262,10 +276,9 @@ impl Dispatch {
         }
         let least = item.placed();
         for part in &mut item.parts {
-            let homes = first_homes(
+            let homes = self.sets[part.set].first_homes(
                 item.file.id,
                 u64::from(part.pages.start) * PAGE_SIZE,
-                self.topology.candidates(),
                 1 + part.tried.len() + self.lost,
             );
             part.lane = homes
@@ -290,7 +303,7 @@ impl Dispatch {
                 lane.sent.insert(ino);
                 let item = &self.items[&ino];
                 let own = item.parts.iter().filter(|part| {
-                    part.lane == Some(at) && item.parts.len() > 1 && !item.is_spread
+                    part.lane == Some(at) && item.parts.len() > self.sets.len() && !item.is_spread
                 });
                 return Some(Order {
                     pages: own.map(|part| part.pages.clone()).collect(),
@@ -367,6 +380,7 @@ mod tests {
             address: format!("127.0.0.1:{id}").parse().unwrap(),
             capacity: 100,
             joined_s: 0,
+            zone: forebay_proto::v1::Zone::default(),
         };
         let topology = Topology::new(String::new(), vec![], (1..=workers).map(worker).collect());
         let mut dispatch = Dispatch::new(topology, copies, is_paced);

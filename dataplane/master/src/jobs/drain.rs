@@ -96,7 +96,8 @@ impl Drain {
                 "no worker is left that could take the files: add one",
             ));
         }
-        Ok((source, Topology::new(String::new(), Vec::new(), workers)))
+        let homes = Topology::new(String::new(), Vec::new(), workers).seen_from(&source.zone);
+        Ok((source, homes))
     }
 }
 

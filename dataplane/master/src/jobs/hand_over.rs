@@ -244,6 +244,7 @@ mod tests {
             address: "127.0.0.1:1".parse().unwrap(),
             capacity: 1,
             joined_s: 0,
+            zone: v1::Zone::default(),
         };
         let homes = Topology::new(String::new(), Vec::new(), (1..=50).map(worker).collect());
         let id = FileId {

@@ -273,7 +273,7 @@ impl Running<'_> {
     /// The next report, with the loaded parts of large files.
     fn take_progress(&mut self) -> v1::JobProgress {
         self.partial.refresh(&self.load.context.fleet);
-        let copies = self.load.copies.of(self.dispatch.live());
+        let copies = self.dispatch.copies();
         let mut progress = self.progress.take();
         progress.bytes_done = progress
             .bytes_done

@@ -44,18 +44,18 @@ pub(crate) async fn location(
     })
 }
 
-/// The first home of every extent, or the worker that holds a scratch file.
+/// The first home of every extent in each set of homes, or the worker that holds a scratch file.
 pub(crate) fn homes(fleet: &Fleet, file: &FileRef) -> BTreeSet<WorkerId> {
     if let Some(content) = file.scratch_content() {
         return [content.worker].into();
     }
     let topology = fleet.topology();
-    (0..file.size().div_ceil(EXTENT_SIZE).max(1))
-        .filter_map(|extent| {
-            topology
-                .homes(file.id, extent * EXTENT_SIZE)
-                .first()
-                .map(|w| w.id)
-        })
-        .collect()
+    let mut homes = BTreeSet::new();
+    for set in topology.home_sets() {
+        for extent in 0..file.size().div_ceil(EXTENT_SIZE).max(1) {
+            let first = set.first_homes(file.id, extent * EXTENT_SIZE, 1);
+            homes.extend(first.into_iter().map(|at| topology.workers[at].id));
+        }
+    }
+    homes
 }

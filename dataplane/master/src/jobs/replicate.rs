@@ -9,7 +9,10 @@ use forebay_namespace::{
 use forebay_proto::v1;
 use forebay_types::{MountId, WorkerId, caching::min_replicas};
 use futures::{StreamExt as _, stream};
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    time::Duration,
+};
 use tokio::time::{Instant, sleep};
 
 /// How often the mount table is read.
@@ -66,12 +69,17 @@ impl Work for Replicate {
                 (marks, last, compared) = (BTreeMap::new(), homes, begun);
                 job.restart();
             }
+            let mut by_zone = HashMap::new();
+            for worker in &last.workers {
+                let homes = by_zone.entry(&worker.zone);
+                homes.or_insert_with(|| last.seen_from(&worker.zone));
+            }
             let passes = last.workers.iter().map(|source| {
                 let hand_over = HandOver {
                     context: &self.context,
                     job,
                     source,
-                    homes: &last,
+                    homes: &by_zone[&source.zone],
                     copies: self.copies,
                     is_final: false,
                 };

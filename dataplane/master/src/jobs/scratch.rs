@@ -143,7 +143,7 @@ impl Evacuation<'_> {
         for target in homes.filter(|it| self.stays(it)).take(TARGETS) {
             match self.move_to(target, &file).await {
                 Err(error) if namespace.file(ino, false).is_ok_and(|now| now == file) => {
-                    failure = error
+                    failure = error;
                 }
                 _ => return self.job.done(file.size()),
             }

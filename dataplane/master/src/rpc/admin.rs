@@ -214,6 +214,7 @@ impl Admin for AdminService {
             has_access_policy: meta.policy().is_some(),
             has_gateway_access: term.announced.has_gateway_access(),
             has_volume_pods: term.announced.has_pods(),
+            zones_revision: term.workers().zones_revision(),
             level: meta.level().0,
             loss: report::unreleased(meta)?.unwrap_or_default(),
             awaits_policy: meta.awaits_policy(),
@@ -449,6 +450,21 @@ impl Admin for AdminService {
         let term = self.leadership.confirmed_term().await?;
         term.announced.set_pods(request.into_inner());
         Ok(Response::new(v1::SetVolumePodsResponse {}))
+    }
+
+    async fn set_zones(
+        &self,
+        request: Request<v1::Zones>,
+    ) -> std::result::Result<Response<v1::SetZonesResponse>, Status> {
+        self.metrics.call("SetZones");
+        let term = self.leadership.confirmed_term().await?;
+        if request.get_ref().are_separate {
+            // Older workers would disagree about the homes.
+            let raised = term.upgrade.raise(Level::V0_5).await;
+            raised.map_err(|error| error.context("cannot place files by zone yet"))?;
+        }
+        term.workers().set_zones(request.into_inner())?;
+        Ok(Response::new(v1::SetZonesResponse {}))
     }
 
     async fn run_volume_job(

@@ -2,7 +2,7 @@
 
 use super::millis;
 use crate::{
-    access::{Authorizer, node_of, worker_of},
+    access::{Authorizer, machine_of, node_of, worker_of},
     leader::leadership::Leadership,
     metrics::Metrics,
     raft::proposer::now_ns,
@@ -114,8 +114,10 @@ impl Registry for RegistryService {
         let term = self.leadership.term().await?;
         self.authorizer.admit_worker(node.as_deref())?;
         term.publish();
-        let asked = request.into_inner();
-        let mut answer = term.workers().answer(&asked, Instant::now());
+        let asked = request.get_ref();
+        let mut answer = term.workers().answer(asked, Instant::now());
+        // After the version, so that it is not older than that.
+        answer.zone = term.workers().zone_of(machine_of(&request));
         let is_unchanged = answer.version.is_some() && answer.version == asked.known;
         if let Some(host) = host.filter(|_| !is_unchanged) {
             (answer.mounts, answer.policy) = (Vec::new(), None);

@@ -8,3 +8,4 @@ pub(crate) mod registry;
 pub(crate) mod settings;
 pub(crate) mod topology_log;
 pub(crate) mod usage;
+mod zones;

@@ -5,6 +5,7 @@ use super::{
     heartbeat_interval,
     topology_log::{MountRow, TopologyLog, to_wire},
     usage::{ReportedUsage, WorkerUsage, add_growth},
+    zones::{Zones, check_name},
 };
 use crate::upgrade::survey::{Process, Role};
 use forebay_client::{Topology, WorkerInfo};
@@ -39,6 +40,8 @@ pub(crate) struct Workers {
     live: AtomicUsize,
     published: RwLock<Published>,
     settling: Mutex<Settling>,
+    /// Locked after `known`.
+    zones: RwLock<Zones>,
     /// What heartbeats have added to the counters of mounts, until it is taken.
     traffic: Mutex<BTreeMap<MountId, v1::Traffic>>,
 }
@@ -90,6 +93,7 @@ impl Workers {
                 at: None,
             }),
             traffic: Mutex::default(),
+            zones: RwLock::default(),
             settling: Mutex::new(Settling {
                 begun: now,
                 until: now + patience,
@@ -123,14 +127,17 @@ impl Workers {
             );
             return Err(invalid(text));
         }
+        let zone = worker.zone.unwrap_or_default();
+        check_name(&zone.name)?;
+        self.extend_settling(request.heartbeat_ms, now);
+        let mut known = self.known.lock();
         let info = WorkerInfo {
             id: WorkerId(worker.id),
             address,
             capacity: worker.capacity,
             joined_s: worker.joined_s,
+            zone: self.zone_of(node.as_deref()).unwrap_or(zone),
         };
-        self.extend_settling(request.heartbeat_ms, now);
-        let mut known = self.known.lock();
         let before = known.get(&info.id).filter(|old| old.is_live(now));
         if let Some(before) = before
             && before.node != node
@@ -265,6 +272,30 @@ impl Workers {
     /// Publishes the part of the access policy that workers enforce.
     pub(crate) fn set_policy(&self, policy: Option<v1::WorkerPolicy>) {
         self.published.write().log.set_policy(policy);
+    }
+
+    /// Publishes the zones of the nodes.
+    pub(crate) fn set_zones(&self, zones: v1::Zones) -> Result<()> {
+        let zones = Zones::new(zones)?;
+        let mut published = self.published.write();
+        let mut known = self.known.lock();
+        for worker in known.values_mut() {
+            worker.info.zone = zones.of(worker.node.as_deref()).unwrap_or_default();
+        }
+        *self.zones.write() = zones;
+        // Also nodes without a worker have to ask again. The next answer has the workers.
+        published.log.touch();
+        published.at = None;
+        Ok(())
+    }
+
+    pub(crate) fn zones_revision(&self) -> u64 {
+        self.zones.read().revision()
+    }
+
+    /// `None`: it is not known.
+    pub(crate) fn zone_of(&self, node: Option<&str>) -> Option<v1::Zone> {
+        self.zones.read().of(node)
     }
 
     /// The node that the certificate of a worker names.

@@ -94,8 +94,13 @@ impl TopologyLog {
     pub(crate) fn set_policy(&mut self, policy: Option<v1::WorkerPolicy>) {
         if self.policy != policy {
             self.policy = policy;
-            self.version.number += 1;
+            self.touch();
         }
+    }
+
+    /// Starts a new version, so that clients ask again.
+    pub(crate) fn touch(&mut self) {
+        self.version.number += 1;
     }
 
     /// Answers a client. While the leader is `settling`, no worker is reported as removed.
@@ -178,6 +183,7 @@ pub(crate) fn to_wire(info: &WorkerInfo) -> v1::Worker {
         address: info.address.to_string(),
         capacity: info.capacity,
         joined_s: info.joined_s,
+        zone: Some(info.zone.clone()).filter(|zone| *zone != v1::Zone::default()),
     }
 }
 
@@ -191,6 +197,7 @@ mod tests {
             address: format!("127.0.0.1:{port}").parse().unwrap(),
             capacity: 1,
             joined_s: 0,
+            zone: v1::Zone::default(),
         }
     }
 

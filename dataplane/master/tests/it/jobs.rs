@@ -299,6 +299,7 @@ async fn location_and_report_show_the_workers() {
             address: "127.0.0.1:1".into(),
             capacity: 1,
             joined_s: 0,
+            zone: None,
         }),
         cluster: "another".into(),
         ..v1::RegisterRequest::default()

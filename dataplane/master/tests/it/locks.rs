@@ -314,6 +314,7 @@ async fn the_next_holder_waits_for_dirty_files_from_before_the_expiry() {
         address: "127.0.0.1:1".to_owned(),
         capacity: 1,
         joined_s: 0,
+        zone: None,
     });
     let request = v1::RegisterRequest {
         worker,

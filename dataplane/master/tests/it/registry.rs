@@ -16,6 +16,7 @@ async fn register(registry: &mut Registry, id: u64) {
             address: format!("127.0.0.1:{id}"),
             capacity: 1,
             joined_s: 0,
+            zone: None,
         }),
         ..v1::RegisterRequest::default()
     };

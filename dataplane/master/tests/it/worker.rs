@@ -94,6 +94,7 @@ impl Worker {
             address,
             capacity: 1 << 30,
             joined_s: 0,
+            zone: None,
         };
         let request = v1::RegisterRequest {
             worker: Some(known),

@@ -134,11 +134,15 @@ impl Reads {
             ReadStream::new(engine, file, range, reach, !request.is_continued).await
         };
         let engine = self.engine.clone();
+        let is_across_zones = differ(&request.zone, &engine.sources.view().topology.zone().name);
         let pieces = stream.pieces().map(move |piece| {
             let _member = &member;
             let piece = piece.map_err(|error| status(error.code, error.message))?;
             if is_for_program {
                 engine.sources.count_read(mount, piece.len() as u64);
+            }
+            if is_across_zones {
+                engine.metrics.bytes_across_zones.inc_by(piece.len() as u64);
             }
             Ok(piece)
         });
@@ -180,6 +184,11 @@ impl Conversation {
             () = self.reads.engine.shutdown.begun() => None,
         }
     }
+}
+
+/// Whether two zones are known, and not the same.
+fn differ(one: &str, other: &str) -> bool {
+    !one.is_empty() && !other.is_empty() && one != other
 }
 
 fn failure(status: &Status) -> ReadsResponse {

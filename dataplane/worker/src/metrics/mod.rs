@@ -22,6 +22,8 @@ pub struct Metrics {
     pub bytes_from_cache: Counter,
     /// Bytes received from other workers.
     pub bytes_from_peers: Counter,
+    /// Bytes sent to readers in other zones.
+    pub bytes_across_zones: Counter,
     /// Bytes of dirty files that were sent to each of their holders.
     pub bytes_replicated: Counter,
     /// Requests on the socket of this node.
@@ -92,6 +94,11 @@ impl Metrics {
             "from_peers",
             "Bytes received from other workers",
             &self.bytes_from_peers,
+        );
+        bytes(
+            "across_zones",
+            "Bytes sent to readers in other zones",
+            &self.bytes_across_zones,
         );
         bytes(
             "replicated",
@@ -184,6 +191,7 @@ impl Metrics {
         WorkerCounters {
             bytes_from_cache: self.bytes_from_cache.get(),
             bytes_from_peers: self.bytes_from_peers.get(),
+            bytes_across_zones: self.bytes_across_zones.get(),
             bytes_from_ufs: self.bytes_from_ufs.get(),
             opens_whole: self.opens_whole.get(),
             opens_partial: self.opens_partial.get(),

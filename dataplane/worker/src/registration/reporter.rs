@@ -82,6 +82,7 @@ impl Registrant for Reporter {
             address: self.address.to_string(),
             capacity: self.engine.store.tiers().iter().map(|t| t.quota).sum(),
             joined_s: self.joined_s.load(Relaxed),
+            zone: Some(self.engine.sources.view().topology.zone().clone()),
         }
     }
 

@@ -250,6 +250,7 @@ impl Fetch {
             length: self.range.end - self.range.start,
             from_peer: true,
             is_continued: self.is_continued,
+            zone: self.sources.view().topology.zone().name.clone(),
             ..v1::ReadRequest::default()
         };
         match ask {

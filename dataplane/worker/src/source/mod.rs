@@ -245,6 +245,7 @@ impl Sources {
             .filter(|count| file.is_located() && (1..=MAX_REFERRED_EXTENTS).contains(count))?;
         Some(Homes {
             worker: self.own,
+            zone: self.view().topology.zone().name.clone(),
             addresses: (0..extents).map(home).collect::<Option<_>>()?,
         })
     }
@@ -292,22 +293,20 @@ impl Sources {
     }
 
     /// The workers for the replicas of a dirty file: the successors of this one on the ring of ids, so that one holder
-    /// has all its files and can store them in order. `None`: there are fewer than `count`.
+    /// has all its files and can store them in order. With separate zones, those of other zones come first. `None`: there are fewer than `count`.
     pub(crate) fn holders(&self, mount: MountId, count: usize) -> Option<Vec<u64>> {
         let (view, avoid, now) = (self.view(), self.avoid.lock(), Instant::now());
         let is_usable = |id: &WorkerId| {
             *id != self.own && avoid.get(&(*id, mount)).is_none_or(|until| *until <= now)
         };
-        let mut ids: Vec<_> = view
-            .topology
-            .workers
-            .iter()
-            .map(|worker| worker.id)
-            .filter(is_usable)
-            .map(|id| id.0)
-            .collect();
-        ids.sort_by_key(|id| id.wrapping_sub(self.own.0));
-        ids.get(..count).map(<[u64]>::to_vec)
+        let zone = view.topology.zone();
+        let usable = view.topology.workers.iter().filter(|it| is_usable(&it.id));
+        let mut workers: Vec<_> = usable.collect();
+        workers.sort_by_key(|worker| {
+            let fails_together = zone.is_separate && worker.zone.name == zone.name;
+            (fails_together, worker.id.0.wrapping_sub(self.own.0))
+        });
+        Some(workers.get(..count)?.iter().map(|it| it.id.0).collect())
     }
 
     pub(crate) fn avoid(&self, worker: WorkerId, mount: MountId, error: &Error) {

@@ -164,6 +164,7 @@ mod tests {
             address: "127.0.0.1:1".parse().unwrap(),
             capacity: 1,
             joined_s: NOW - age,
+            zone: forebay_proto::v1::Zone::default(),
         };
         let workers: Vec<_> = (0..).zip(ages).map(worker).collect();
         let steps = route(

@@ -77,6 +77,7 @@ impl Registrant for SimulatedWorker {
             address: format!("10.{a}.{b}.{c}:7100"),
             capacity: 3_840_000_000_000,
             joined_s: 0,
+            zone: None,
         }
     }
 

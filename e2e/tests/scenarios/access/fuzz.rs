@@ -165,6 +165,7 @@ fn fuzz_tickets_and_registrations() {
             address: "127.0.0.1:1".into(),
             capacity: 1 << 60,
             joined_s: 0,
+            zone: None,
         }),
         tiers: vec![
             v1::Tier {

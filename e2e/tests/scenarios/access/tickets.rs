@@ -451,6 +451,7 @@ fn an_isolated_mount_never_involves_the_workers_of_other_nodes() {
         address: trap.local_addr().unwrap().to_string(),
         capacity: 1 << 50,
         joined_s: 0,
+        zone: None,
     };
     let request = v1::RegisterRequest {
         worker: Some(claimed),

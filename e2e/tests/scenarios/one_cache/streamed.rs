@@ -2,7 +2,7 @@
 
 use super::{Cluster, MIB, Object, fill, read};
 use crate::world::{World, eventually};
-use forebay_testkit::cache_nodes::Hardware;
+use forebay_testkit::{cache_nodes::Hardware, process::Forebay};
 use rustix::fs::{Advice, fadvise};
 use std::{
     fs::{self, File},
@@ -15,8 +15,12 @@ const PATIENCE: Duration = Duration::from_mins(1);
 
 /// Node 0 is full, and node 1 has the files. Each is in a directory of its own, so that none is read ahead.
 fn full(size: u64) -> (Cluster, Vec<Object>) {
+    full_with(8, size)
+}
+
+fn full_with(count: u64, size: u64) -> (Cluster, Vec<Object>) {
     let world = World::new();
-    let mut files: Vec<_> = (0..8)
+    let mut files: Vec<_> = (0..count)
         .flat_map(|n| fill(&world, &format!("data/{n}"), 1, size + n))
         .rev()
         .collect();
@@ -104,4 +108,81 @@ fn readers_outlive_the_home_and_the_removal_of_their_file() {
             bytes.len() as u64 >= 3 * MIB && bytes == content.bytes(0..bytes.len() as u64).unwrap()
         );
     }
+}
+
+/// Reads each file with one open, and returns the opens at the own worker and the calls between the nodes.
+fn calls_to_read(cluster: &Cluster, files: &[Object]) -> [u64; 2] {
+    let calls = || {
+        let nodes = &cluster.cache.nodes;
+        [
+            nodes[0].metric("opens_absent_total"),
+            nodes[1].metric("read_calls_total"),
+        ]
+    };
+    let before = calls();
+    for (key, content) in files {
+        let bytes = fs::read(cluster.at(0, key)).unwrap();
+        assert!(bytes.len() >= 110_000 && bytes == content.bytes(0..bytes.len() as u64).unwrap());
+    }
+    [0, 1].map(|at| calls()[at] - before[at])
+}
+
+#[test]
+fn a_reader_needs_one_stream_for_all_its_files() {
+    let (cluster, files) = full_with(24, 110_000);
+    let (first, others) = files.split_at(2);
+    assert_eq!(calls_to_read(&cluster, first), [2, 2]);
+    assert_eq!(calls_to_read(&cluster, others), [others.len() as u64, 0]);
+}
+
+fn announce(cluster: &Cluster, files: &[Object]) {
+    let ahead = Forebay::new("fs")
+        .unwrap()
+        .arg("ahead")
+        .arg(cluster.at(0, ""));
+    ahead
+        .args(files.iter().map(|(key, _)| key))
+        .output()
+        .unwrap();
+}
+
+#[test]
+fn announced_files_wait_in_memory_and_their_opens_ask_nobody() {
+    let (mut cluster, files) = full_with(24, 110_000);
+    let near = |cluster: &Cluster, name| cluster.cache.nodes[0].metric(name);
+    let figures =
+        |cluster: &Cluster| ["tier_used_bytes", "socket_calls_total"].map(|it| near(cluster, it));
+    let [used, _] = figures(&cluster);
+    announce(&cluster, &files);
+    let size: u64 = files
+        .iter()
+        .map(|(key, _)| fs::metadata(cluster.at(0, key)).unwrap().len())
+        .sum();
+    eventually("all are fetched", PATIENCE, || {
+        near(&cluster, "from_peers_bytes_total") == size
+    });
+    let [_, calls] = figures(&cluster);
+    let before = cluster.world.server.stats();
+    cluster.cache.nodes[1].worker.kill();
+    for (key, content) in &files {
+        let bytes = fs::read(cluster.at(0, key)).unwrap();
+        assert!(bytes.len() >= 110_000 && bytes == content.bytes(0..bytes.len() as u64).unwrap());
+    }
+    assert_eq!(figures(&cluster), [used, calls]);
+    assert_eq!((cluster.world.server.stats() - before).requests(), 0);
+}
+
+#[test]
+fn an_announced_file_that_is_replaced_has_its_new_bytes() {
+    let (cluster, files) = full(110_000);
+    let path = cluster.at(0, &files[0].0);
+    announce(&cluster, &files[..1]);
+    eventually("it is fetched", PATIENCE, || {
+        cluster.cache.nodes[0].metric("from_peers_bytes_total") > 0
+    });
+    fs::write(cluster.at(1, &files[0].0), "new").unwrap();
+    eventually("it shows", PATIENCE, || {
+        fs::metadata(&path).is_ok_and(|it| it.len() == 3)
+    });
+    assert_eq!(fs::read(&path).unwrap(), b"new");
 }

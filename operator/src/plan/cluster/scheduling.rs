@@ -1,5 +1,6 @@
 //! Which nodes get the pods of masters, workers and gateways.
 
+use crate::plan::zones::ZONE;
 use crate::plan::{cluster::master::MASTER, name::Labels};
 use forebay_crds::PodSettings;
 use k8s_openapi::{
@@ -52,7 +53,7 @@ pub(super) fn spread(
     if given.is_empty() && component == MASTER {
         given.push(TopologySpreadConstraint {
             max_skew: 1,
-            topology_key: "topology.kubernetes.io/zone".to_owned(),
+            topology_key: ZONE.to_owned(),
             when_unsatisfiable: "ScheduleAnyway".to_owned(),
             ..TopologySpreadConstraint::default()
         });

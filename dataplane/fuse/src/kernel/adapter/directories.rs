@@ -10,7 +10,7 @@ use crate::{
     kernel::{
         backing::BackingFile,
         closing::process_of,
-        ioctls::{AHEAD, HOMES, MAX_LOCATED, paths_in, worker_ids},
+        ioctls::{AHEAD, HOMES, MAX_LOCATED, numbers_of, paths_in},
         protocol::{
             abi::{EntryOut, IOCTL_DIR, IoIn, IoctlIn, OpenOut, fopen},
             reply::{Dirents, Reply},
@@ -153,9 +153,9 @@ impl Adapter {
         let fs = self.fs.clone();
         self.serve(Op::Other, request, async move {
             match fs.homes(request.ino, paths).await {
-                Ok((own, homes)) => {
-                    let ids = worker_ids(own, &homes);
-                    let answer: Vec<u64> = IOCTL_DONE.into_iter().chain(ids).collect();
+                Ok(found) => {
+                    let answer: Vec<u64> =
+                        IOCTL_DONE.into_iter().chain(numbers_of(&found)).collect();
                     reply.value(&answer[..]);
                 }
                 Err(failure) => fail(&fs, Op::Other, &failure, reply),

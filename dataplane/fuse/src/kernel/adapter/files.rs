@@ -66,16 +66,14 @@ async fn answer_reader(
         // It shows the content of another inode, and the kernel may still have the size of its own.
         forget_attributes(session, node);
     }
-    match inode.backing() {
-        Some(backing) => reply.value(&backing.opened(handle, quiet)),
-        None => {
-            // The read-ahead of the kernel would fetch the columns that a query skips.
-            let direct = flag_if(fs.reads_pieces(inode.handle()), direct);
-            // Only the kernel itself changes the content of a node: what the page cache has of it stays right.
-            let keep = flag_if(own, fopen::KEEP_CACHE);
-            reply.value(&OpenOut::new(handle, quiet | direct | keep));
-        }
+    if let Some(backing) = inode.backing() {
+        return reply.value(&backing.opened(handle, quiet));
     }
+    // The read-ahead of the kernel would fetch the columns that a query skips.
+    let direct = flag_if(fs.reads_pieces(inode.handle()), direct);
+    // Only the kernel itself changes the content of a node: what the page cache has of it stays right.
+    let keep = flag_if(own, fopen::KEEP_CACHE);
+    reply.value(&OpenOut::new(handle, quiet | direct | keep));
 }
 
 /// Answers a large read of a file that is whole on this node. Otherwise it returns the reply.

@@ -4,7 +4,7 @@ use crate::{
     jobs::{dispatch::parts, free::in_batches, load::Load},
     workers::fleet::FILES,
 };
-use forebay_client::{Topology, WorkerInfo, placement::first_homes};
+use forebay_client::{Topology, WorkerInfo};
 use forebay_meta::WarmupEnd;
 use forebay_namespace::{
     error::{Result, blocking},
@@ -58,15 +58,14 @@ Ok(()) }).await.map(drop)
 /// In the order of the workers.
 fn shares(topology: &Topology, copies: usize, is_isolated: bool, files: &[File]) -> Vec<Share> {
     let mut shares = vec![Share::new(); topology.workers.len()];
-    for file in files.iter().filter(|file| file.size > 0) {
-        for pages in parts(file.size, is_isolated || copies >= shares.len()) {
-            for home in first_homes(
-                file.id,
-                u64::from(pages.start) * PAGE_SIZE,
-                topology.candidates(),
-                copies,
-            ) {
-                shares[home].push((*file, pages.clone()));
+    for set in topology.home_sets() {
+        let is_everywhere = copies >= set.candidates().len();
+        for file in files.iter().filter(|file| file.size > 0) {
+            for pages in parts(file.size, is_isolated || is_everywhere) {
+                let offset = u64::from(pages.start) * PAGE_SIZE;
+                for home in set.first_homes(file.id, offset, copies) {
+                    shares[home].push((*file, pages.clone()));
+                }
             }
         }
     }

@@ -14,6 +14,7 @@ fn worker(id: u64) -> v1::RegisterRequest {
             address: format!("127.0.0.1:{id}"),
             capacity: 10,
             joined_s: 0,
+            zone: None,
         }),
         tiers: vec![tier],
         ..v1::RegisterRequest::default()
