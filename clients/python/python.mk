@@ -1,6 +1,6 @@
 # The Python package (docs/clients/python.md). Part of the Makefile.
 
-.PHONY: python-env test-python test-python-training
+.PHONY: python-env training-env test-python test-python-training
 
 PYTHON_ENV := $(TOOLS)/python-client
 TRAINING_ENV := $(TOOLS)/python-training
@@ -23,15 +23,17 @@ test-python: lint-scripts test-build python-env
 	FOREBAY_BIN=$(TEST_BIN)/forebay FOREBAY_WHEELS=$(PYTHON_ENV)/wheels \
 	$(PYTHON_ENV)/bin/python $(PYTEST) clients/python/tests --ignore clients/python/tests/training
 
-# PyTorch, Lightning, Accelerate and TensorFlow on real mounts. Needs micromamba, because the
-# PyTorch of PyPI brings gigabytes of CUDA. TensorFlow runs in a process of its own, because its
-# threads do not survive the fork of a DataLoader.
-test-python-training: test-build
+# Needs micromamba, because the PyTorch of PyPI brings gigabytes of CUDA.
+training-env:
 	@[ -x $(TRAINING_ENV)/bin/pip ] || micromamba create --quiet --yes --prefix $(TRAINING_ENV) --channel conda-forge \
 		python=3.13 pip pytorch-cpu=2.14.1
 	@$(TRAINING_ENV)/bin/python $(PIP) install --root-user-action=ignore -c clients/python/requirements.txt \
 		flit_core fsspec numpy pytest pytest-timeout accelerate==1.16.0 lightning==2.6.6 tensorflow-cpu==2.22.1
 	@$(TRAINING_ENV)/bin/python $(INSTALL_PACKAGE) --root-user-action=ignore
+
+# PyTorch, Lightning, Accelerate and TensorFlow on real mounts. TensorFlow runs in a process of its
+# own, because its threads do not survive the fork of a DataLoader.
+test-python-training: test-build training-env
 	FOREBAY_BIN=$(TEST_BIN)/forebay $(TRAINING_ENV)/bin/python $(PYTEST) clients/python/tests/training \
 		--ignore clients/python/tests/training/test_tensorflow.py
 	FOREBAY_BIN=$(TEST_BIN)/forebay $(TRAINING_ENV)/bin/python $(PYTEST) clients/python/tests/training/test_tensorflow.py

@@ -24,7 +24,7 @@ AGAINST_PATH := $(findstring /,$(AGAINST))
 AGAINST_PROGRAM := $(if $(AGAINST_PATH),$(abspath $(AGAINST)),$(AGAINST:%=$(RELEASES)/optimized/forebay-%))
 TURNS ?= 3
 # Runs the command that follows it, which may start with variables.
-MEASURE = FOREBAY_BIN=$(MEASURED) PYTHONPATH=clients/tests:e2e/tests/benchmarks \
+MEASURE = FOREBAY_BIN=$(MEASURED) PYTHONPATH=clients/tests:e2e/tests/benchmarks:clients/python/src \
 	$(if $(AGAINST),python3 -B -m against --turns=$(TURNS) $(if $(AGAINST_PATH),other,$(AGAINST)) $(AGAINST_PROGRAM) env)
 # The arguments of benchmarks that start both programs themselves.
 OTHER_PROGRAM = $(if $(AGAINST),--other=$(AGAINST_PROGRAM) --other-name=$(if $(AGAINST_PATH),other,$(AGAINST)))
@@ -68,8 +68,8 @@ bench.nodes.needs = $(FOR_PYTHON) tool-s3-clients
 bench.nodes.run = $(MEASURE) $(S3_PYTHON) -B -m nodes $(SELECTION)
 
 #: training        how busy simulated accelerators stay; ROWS, SCALE, BENCH=--gigabytes=4
-bench.training.needs = $(FOR_PYTHON) tool-rclone
-bench.training.run = $(MEASURE) python3 -B -m training $(SELECTION)
+bench.training.needs = $(FOR_PYTHON) tool-rclone training-env
+bench.training.run = $(MEASURE) $(TRAINING_ENV)/bin/python -B -m training $(SELECTION)
 
 #: sizes           real sizes under the default memory limits; ROWS, SCALE
 bench.sizes.needs = $(FOR_PYTHON)

@@ -1,6 +1,7 @@
 """Four workers in two zones, and a node in a third zone that has none."""
 
 import json
+import os
 
 import jobs
 import pytest
@@ -74,11 +75,17 @@ def test_a_load_fills_each_zone_and_the_sampler_deals_within_them(start):
 
 def test_the_replica_of_a_dirty_file_is_in_the_other_zone(start):
     cluster = start(are_separate=True, write="back", copies="2")
+
+    def keeping():
+        return {node for node in range(4) if total(cluster, "dirty_age_seconds", [node])}
+
     for node in range(4):
-        others = [other for other in range(4) if ZONES[other] != ZONES[node]]
-        before = total(cluster, "stored_replicas_total", others)
-        (cluster.mounts[node] / f"new-{node}").write_text("dirty")
-        assert total(cluster, "stored_replicas_total", others) == before + 1
+        with open(cluster.mounts[node] / f"new-{node}", "wb", 0) as file:
+            file.write(b"dirty")
+            os.fsync(file)
+            until("two workers have the file", lambda: len(keeping()) == 2)
+            assert {ZONES[holder] for holder in keeping()} == {"a", "b"}
+        until("it is uploaded", lambda: not keeping())
 
 
 def test_without_the_setting_the_report_has_the_bytes_that_cross(start):

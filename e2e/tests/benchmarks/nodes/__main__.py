@@ -18,6 +18,7 @@ from .trial import COLUMNS, Trial, report
 GROUPS = {
     "small": reads.small,
     "large": reads.large,
+    "hints": reads.hints,
     "create": writes.create,
     "checkpoint": writes.checkpoint,
     "append": writes.append,

@@ -2,16 +2,20 @@
 
 import os
 import random
+from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from statistics import median
 
 from sizes.cluster import Cluster, Host
 from sizes.machine import MIB, drop_pages, require_disk
 from sizes.pair import SMALL_TIER, Pair
 from sizes.store import Bucket
 
+from forebay import PrefetchSampler
+
 from .floor import Floor
-from .trial import Trial, read, report, seconds, write
+from .trial import Trial, read, report, report_rates, seconds, write
 
 NODES = 4
 # Number and size of the files.
@@ -26,24 +30,35 @@ def large(trial: Trial) -> None:
     from_peer(trial, "32 MiB", trial.scale.count(8), 32 * MIB, target=0.7)
 
 
-def from_peer(trial: Trial, label: str, count: int, size: int, target: float) -> None:
-    """Each round reads `count` files that the near node has never opened."""
-    total = trial.rounds * count * size
-    require_disk(trial.bed, 2 * (total + SMALL_TIER))
-    keys = trial.upload("data", trial.rounds * count, size)
-    pair = Pair(trial.bed, near=SMALL_TIER)
+def far_paths(trial: Trial, pair: Pair, keys: list[str]) -> list[str]:
+    """Loads the objects, of which the near node then knows only the names. Shuffles them."""
     pair.fill_near_cache()
     trial.mount(pair, "data")
     pair.load("data").check()
     paths = [f"{pair.host.root}/{key}" for key in random.Random(0).sample(keys, len(keys))]
     for path in paths:
         os.stat(path)
+    return paths
+
+
+def from_peer(trial: Trial, label: str, count: int, size: int, target: float) -> None:
+    """Each round reads `count` files that the near node has never opened."""
+    total = trial.rounds * count * size
+    require_disk(trial.bed, 2 * (total + SMALL_TIER))
+    keys = trial.upload("data", trial.rounds * count, size)
+    pair = Pair(trial.bed, near=SMALL_TIER)
+    paths = far_paths(trial, pair, keys)
     floor = Floor(trial.bed, pair)
     floor.write("file", size)
     unit, amount = ("files/s", count) if size < MIB else ("MiB/s", count * size / MIB)
 
+    cpu_seconds = []
+
     def forebay(turn: int) -> float:
-        return amount / seconds(lambda: [read(path, size) for path in paths[turn :: trial.rounds]])
+        before = pair.cpu_seconds()
+        taken = seconds(read_all, paths[turn :: trial.rounds], size)
+        cpu_seconds.append(pair.cpu_seconds() - before)
+        return amount / taken
 
     def bare(_: int) -> float:
         return amount / seconds(lambda: [floor.read("file", size) for _ in range(count)])
@@ -52,6 +67,34 @@ def from_peer(trial: Trial, label: str, count: int, size: int, target: float) ->
     trial.compare(f"{test}, own cache full", unit, target, forebay, bare)
     written = (pair.near.written_bytes() - before) / total
     report(f"{test}: written to the own disk", f"{100 * written:.0f} %", target="0 %")
+    report(f"{test}: Forebay's CPU for each", f"{1000 * median(cpu_seconds) / count:.2f} ms")
+
+
+def read_all(paths: Iterable[str], size: int) -> None:
+    for path in paths:
+        read(path, size)
+
+
+def hints(trial: Trial) -> None:
+    """One reader over a link with a delay, beside the same link without."""
+    count, size = trial.scale.count(1_200), 110_000
+    require_disk(trial.bed, 6 * trial.rounds * count * size + 2 * SMALL_TIER)
+    keys = trial.upload("data", 2 * trial.rounds * count, size)
+    pairs = [Pair(trial.bed, near=SMALL_TIER, delay_ms=delay) for delay in (1, 0)]
+    paths = [far_paths(trial, pair, keys) for pair in pairs]
+
+    def rate(some: list[str], has_hints: bool) -> float:
+        order = PrefetchSampler(range(count), some) if has_hints else range(count)
+        return count / seconds(read_all, (some[index] for index in order), size)
+
+    for has_hints in False, True:
+        rates: list[list[float]] = [[], []]
+        for turn in range(trial.rounds):
+            start = (2 * turn + has_hints) * count
+            for side in (0, 1)[:: -1 if turn % 2 else 1]:
+                rates[side].append(rate(paths[side][start : start + count], has_hints))
+        test = f"110 KB files over a link of 1 ms, {'with' if has_hints else 'without'} hints"
+        report_rates(test, "files/s", 0.8 if has_hints else 0, *rates)
 
 
 def sequential(trial: Trial) -> None:

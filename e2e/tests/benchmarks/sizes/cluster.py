@@ -16,7 +16,7 @@ from pathlib import Path
 from daemons import get, kill, spawn
 from testbed import Proxy, Testbed
 
-from . import store
+from . import slow_link, store
 from .certificates import Authority
 from .machine import GIB, MIB, Cgroup
 from .process import PATIENCE_SECONDS, Process, until
@@ -120,13 +120,23 @@ class Cluster:
             master.await_ready()
 
     def add_worker(
-        self, tier: Path | None = None, size: int = 2 * GIB, link: int | None = None
+        self,
+        tier: Path | None = None,
+        size: int = 2 * GIB,
+        link: int | None = None,
+        delay_ms: int | None = None,
     ) -> Process:
-        """With `link`, others reach the worker through a proxy with that rate; 0 only counts."""
+        """With `link`, others reach the worker through a proxy with that rate; 0 only counts.
+
+        With `delay_ms`, they reach it through one that adds so much to each round trip.
+        """
         listen = advertise = self._new_address()
         if link is not None:
             self.links.append(self._bed.proxy(listen, rate=link))
             advertise = self.links[-1].endpoint.removeprefix("http://")
+        if delay_ms is not None:
+            command = [sys.executable, slow_link.__file__, advertise.rpartition(":")[2]]
+            advertise = "127.0.0.1:" + self._bed.start([*command, str(delay_ms)], r"^\d+").found
         node = self._bed.directory("node")
         self._sockets.append(node / "socket")
         worker = self._start(
@@ -164,6 +174,10 @@ class Cluster:
 
     def running(self, role: str | None = None) -> list[Process]:
         return [each for each in self._processes if role in (None, each.role) and each.is_running()]
+
+    def cpu_seconds(self) -> float:
+        self.check()
+        return sum(process.cpu_seconds() for process in self.running())
 
     def leader(self) -> Process:
         def leaders() -> list[Process]:

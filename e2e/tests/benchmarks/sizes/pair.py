@@ -26,12 +26,13 @@ class Pair(Cluster):
         *,
         writable: bool = False,
         link: int | None = None,
+        delay_ms: int | None = None,
     ) -> None:
         super().__init__(bed, tls=True)
         self.tiers = bed.directory("tiers")
         disk = shutil.disk_usage(self.tiers).total
         self.near = self.add_worker(self.tiers / "near", near or disk, link)
-        self.far = self.add_worker(self.tiers / "far", far or disk, link)
+        self.far = self.add_worker(self.tiers / "far", far or disk, link, delay_ms)
         self.host = self.add_host(writable)
         self.await_feature_level()
 

@@ -20,7 +20,7 @@ from sizes.store import Bucket
 from sizes.table import progress
 from testbed import testbed
 
-from . import sources
+from . import orders, sources
 from .accelerator import READERS, Workload, train
 from .sources import Source
 
@@ -55,13 +55,16 @@ SOURCES = {
     "rclone": ("rclone, from its cache", sources.rclone),
     "own": ("Forebay, from the own node", sources.own_node),
     "other": ("Forebay, from another node", sources.other_node),
+    "hints": ("Forebay, from another node, with hints", sources.other_node_with_hints),
+    "pytorch": ("two nodes, PyTorch's sampler", partial(sources.both_nodes, orders.of_pytorch)),
+    "sampler": ("two nodes, Forebay's sampler", partial(sources.both_nodes, orders.of_forebay)),
 }
 COLUMNS = "Busy", "Rate", "CPU per GiB", "Readers' part", "Bytes from the store", "Steps"
 
 
 def dataset(workload: Workload, size: float, accelerators: int) -> Bucket:
     """Returns about `size` bytes. Files become shorter only if a reader would have none."""
-    readers = READERS * accelerators
+    readers = READERS * max(accelerators, 2)
     least = math.ceil(MIN_BATCHES * workload.batch / READERS)
     per_reader = max(int(size / workload.sample_bytes / readers), least)
     per_file = min(per_reader, workload.samples_per_file)
@@ -71,19 +74,30 @@ def dataset(workload: Workload, size: float, accelerators: int) -> Bucket:
 def measure(
     workload: Workload, bucket: Bucket, source: Source, accelerators: int, limit: float
 ) -> list[str]:
+    locations = source.locations(accelerators)
+    accelerators = len(locations)
     if source.disk:
         os.sync()
         drop_pages(source.disk)
         # A job lists its files before it trains.
-        os.listdir((source.location / bucket[0]).parent)
+        for location in set(locations):
+            os.listdir(os.path.dirname(f"{location}/{bucket[0]}"))
     if source.store:
         source.store.delay(STORE_DELAY_MS)
     counts = source.store.counts if source.store else Counter
     keys = bucket.sample(len(bucket))
-    shares = [keys[n::accelerators] for n in range(accelerators)]
-    with multiprocessing.get_context("spawn").Pool(accelerators) as pool:
+    files_per_batch = math.ceil(workload.batch * workload.sample_bytes / bucket.size)
+    with (
+        tempfile.TemporaryDirectory() as meeting,
+        multiprocessing.get_context("spawn").Pool(accelerators) as pool,
+    ):
+        ranks = []
+        for number, location in enumerate(locations):
+            paths = [f"{location}/{key}" for key in keys]
+            rank = orders.Rank(number, accelerators, paths, files_per_batch, f"{meeting}/group")
+            ranks.append((location, rank))
         before, cpu = counts(), source.cpu_seconds()
-        tallies = pool.map(partial(train, workload, bucket, str(source.location), limit), shares)
+        tallies = pool.starmap(partial(train, workload, bucket, source.order, limit), ranks, 1)
         cpu, fetched = source.cpu_seconds() - cpu, (counts() - before)["bytes"]
     steps_per_second = sum(tally.steps / tally.seconds for tally in tallies)
     read = sum(tally.read_bytes for tally in tallies)

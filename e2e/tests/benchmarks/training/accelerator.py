@@ -8,11 +8,13 @@ from dataclasses import dataclass
 from http.client import HTTPConnection
 from io import FileIO
 from queue import SimpleQueue
-from threading import Event, Semaphore
+from threading import Event, Lock, Semaphore
 from typing import BinaryIO
 from urllib.parse import urlsplit
 
 from sizes.store import Bucket, is_content
+
+from .orders import Order, Rank
 
 READERS = 8
 VERIFIED_BYTES = 64
@@ -59,9 +61,11 @@ def opener(location: str) -> Iterator[Callable[[str], BinaryIO]]:
 class Loader:
     """Reads each file once, and stays a limited number of batches ahead of the steps."""
 
-    def __init__(self, workload: Workload, bucket: Bucket, location: str, keys: list[str]) -> None:
+    def __init__(
+        self, workload: Workload, bucket: Bucket, location: str, keys: Iterator[str]
+    ) -> None:
         self._workload, self._bucket, self._location = workload, bucket, location
-        self._keys = iter(keys)
+        self._keys, self._drawing = keys, Lock()
         self._room = Semaphore(workload.batches_ahead * workload.batch)
         # One entry for each sample, or the failure of a reader.
         self._ready: SimpleQueue[Exception | None] = SimpleQueue()
@@ -92,10 +96,14 @@ class Loader:
         self._stopped.set()
         self._room.release(READERS)
 
+    def _next_key(self) -> str | None:
+        with self._drawing:
+            return next(self._keys, None)
+
     def _samples(self) -> Iterator[int]:
         sample = memoryview(bytearray(self._workload.sample_bytes))
         with opener(self._location) as open_key:
-            for key in self._keys:
+            while key := self._next_key():
                 seed = self._bucket.seed(key)
                 with open_key(key) as file:
                     for offset in range(0, self._bucket.size, len(sample)):
@@ -106,10 +114,12 @@ class Loader:
 
 
 def train(
-    workload: Workload, bucket: Bucket, location: str, limit: float, keys: list[str]
+    workload: Workload, bucket: Bucket, order: Order, limit: float, location: str, rank: Rank
 ) -> Tally:
-    """Runs one epoch over the keys, or its first `limit` seconds."""
-    batches = len(keys) * (bucket.size // workload.sample_bytes) // workload.batch
+    """Runs one epoch, or its first `limit` seconds."""
+    files = len(rank.paths) // rank.ranks
+    batches = files * (bucket.size // workload.sample_bytes) // workload.batch
+    keys = (rank.paths[index].removeprefix(f"{location}/") for index in order(rank))
     loader, cpu = Loader(workload, bucket, location, keys), time.process_time()
     with ThreadPoolExecutor(READERS) as pool:
         readers = [pool.submit(loader.read) for _ in range(READERS)]

@@ -3,7 +3,7 @@
 import os
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from sizes.cluster import ComputedStore
@@ -13,8 +13,11 @@ from sizes.process import until
 from sizes.store import PERIOD, VIEW, Bucket
 from testbed import Testbed
 
+from . import orders
 from .accelerator import READERS
 
+# The share of a tier that the data takes: a little less than its low watermark.
+FULL = 0.85
 # It caches files on the disk, and names and attributes for longer than the benchmark runs.
 RCLONE_FLAGS = [
     "--vfs-cache-mode=full",
@@ -40,6 +43,14 @@ class Source:
     disk: Path | None = None
     # Of the processes between the readers and the store.
     cpu_seconds: Callable[[], float] = lambda: 0
+    order: orders.Order = orders.plain
+    # With a second node, where every second accelerator reads.
+    far_location: Path | None = None
+
+    def locations(self, accelerators: int) -> list[str]:
+        """Returns that of each accelerator. Each node has at least one."""
+        nodes = [str(each) for each in (self.location, self.far_location) if each]
+        return [nodes[n % len(nodes)] for n in range(max(accelerators, len(nodes)))]
 
 
 def local(bed: Testbed, bucket: Bucket) -> Source:
@@ -85,12 +96,20 @@ def other_node(bed: Testbed, bucket: Bucket) -> Source:
     return loaded(pair, bucket)
 
 
-def loaded(pair: Pair, bucket: Bucket) -> Source:
-    def cpu() -> float:
-        pair.check()
-        return sum(process.cpu_seconds() for process in pair.running())
+def other_node_with_hints(bed: Testbed, bucket: Bucket) -> Source:
+    return replace(other_node(bed, bucket), order=orders.with_hints)
 
+
+def both_nodes(order: orders.Order, bed: Testbed, bucket: Bucket) -> Source:
+    """Each cache has room for its half of the data, and no more."""
+    tier = int(len(bucket) * bucket.size / 2 / FULL) + 32 * MIB
+    pair = Pair(bed, tier, tier)
+    source, far = loaded(pair, bucket), pair.add_host(node=1).root / bucket.label
+    return replace(source, order=order, far_location=far)
+
+
+def loaded(pair: Pair, bucket: Bucket) -> Source:
     pair.mount(bucket, sync="24h")
     pair.load(bucket.label).check()
     pair.await_mount(bucket.label)
-    return Source(pair.host.root / bucket.label, pair.store, pair.tiers, cpu)
+    return Source(pair.host.root / bucket.label, pair.store, pair.tiers, pair.cpu_seconds)
