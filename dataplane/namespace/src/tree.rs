@@ -19,6 +19,7 @@ use forebay_types::{
     Attr, Code, ContentVersion, FileId, FileKind, FileRef, Fingerprint, Ino, Name, SCRATCH_PREFIX,
     Tag, strict::Scope,
 };
+use forebay_ufs::is_of_directory;
 use std::{
     sync::{Arc, OnceLock},
     time::Duration,
@@ -205,6 +206,22 @@ impl Namespace {
             self.sync.confirm(ino, dir, &state, replaced).await?;
         }
         Ok(self.meta.parent(ino)?.is_some())
+    }
+
+    /// `PermissionDenied`: a directory store lists the file, but does not let this process read it. Workers run as the same
+    /// user.
+    pub async fn require_readable(&self, ino: Ino) -> Result<()> {
+        let file = self.meta.file_ref(ino)?;
+        let Some(file) = file.filter(|it| it.size() > 0 && is_of_directory(&it.fingerprint)) else {
+            return Ok(());
+        };
+        let Ok(store) = self.mounts().store(file.mount) else {
+            return Ok(());
+        };
+        match store.read(&file.key, 0..1, &file.fingerprint).await {
+            Err(error) if error.code == Code::PermissionDenied => Err(error.into()),
+            _ => Ok(()),
+        }
     }
 
     /// The attributes of a directory, its parent, and how long its listing may be cached.

@@ -32,7 +32,10 @@ mod under_store;
 mod union;
 mod writer;
 
-pub use backend::{hub::commit_of, local::LocalStore};
+pub use backend::{
+    hub::commit_of,
+    local::{LocalStore, is_of_directory, is_touched},
+};
 pub use description::{Description, Detail};
 pub use directory::{Copied, MAX_RENAMED, copy_object, earlier_copy, is_marker, rename_directory};
 pub use error::{Error, Result};

@@ -359,6 +359,11 @@ impl Vfs {
         match Box::pin(self.namespace.is_current(file)).await {
             Ok(false) => Err(self.stale_handle(handle)),
             Err(error) if error.code == Code::Unconfirmed => Err(error),
+            // A program that maps the file would be killed by its first read.
+            Err(error) if error.code == Code::PermissionDenied => {
+                tracing::warn!(%error, "an open fails: let the user or group of Forebay read the file");
+                Err(error)
+            }
             Ok(true) => Ok(()),
             Err(error) => {
                 tracing::debug!(%error, file = %file.id, "opened without a comparison");

@@ -212,6 +212,7 @@ impl Engine {
             .filter(|_| !self.store.admit_copy(file))?;
         self.sources.count_use(file, Use::Open { is_whole: false });
         self.metrics.opens_absent.inc();
+        self.filler.note_bypass(file);
         Some(homes)
     }
 
@@ -314,8 +315,9 @@ impl Engine {
             .min(leased.file_ref.size())
             .saturating_sub(range.start);
         let ensured = fill.ensure(range, Access::LOCAL).await?;
-        if ensured == Ensured::Present {
-            self.sources.count_read(leased.file_ref.mount, length);
+        match ensured {
+            Ensured::Present => self.sources.count_read(leased.file_ref.mount, length),
+            Ensured::NotCached => self.filler.note_bypass(&leased.file_ref),
         }
         Ok(ensured)
     }
@@ -336,6 +338,7 @@ impl Engine {
             return Err(Error::new(Code::InvalidArgument, text));
         }
         self.metrics.uncached_reads.inc();
+        self.filler.note_bypass(file_ref);
         // Spawned on the runtime, because the caller may poll outside of it, and connections and
         // timers need one.
         let fetching = self.clone().fetch(Arc::new(file_ref.clone()), range);

@@ -33,6 +33,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
         "forebay",
         "jobs",
         "list",
+        "--master=localhost:7000",
     ];
     let has_ended = |jobs: &str| !jobs.contains("watching") && !jobs.contains("running");
     kubectl.until("the drain has ended", PATIENCE, &jobs, has_ended)?;

@@ -27,7 +27,7 @@ def start(bed, start_cluster):
             cluster.start_worker(node)
         for node in range(4):
             cluster.mount(node)
-        until("the workers know each other", lambda: total(cluster, "cluster_workers") == 4 * 4)
+        until(lambda: total(cluster, "cluster_workers") == 4 * 4, "the workers know each other")
         return cluster
 
     return start
@@ -83,9 +83,9 @@ def test_the_replica_of_a_dirty_file_is_in_the_other_zone(start):
         with open(cluster.mounts[node] / f"new-{node}", "wb", 0) as file:
             file.write(b"dirty")
             os.fsync(file)
-            until("two workers have the file", lambda: len(keeping()) == 2)
+            until(lambda: len(keeping()) == 2, "two workers have the file")
             assert {ZONES[holder] for holder in keeping()} == {"a", "b"}
-        until("it is uploaded", lambda: not keeping())
+        until(lambda: not keeping(), "it is uploaded")
 
 
 def test_without_the_setting_the_report_has_the_bytes_that_cross(start):
@@ -97,5 +97,5 @@ def test_without_the_setting_the_report_has_the_bytes_that_cross(start):
     def reported():
         return json.loads(cluster.forebay("report", "--json"))["total"]["bytes_across_zones"]
 
-    until("the workers have reported", lambda: reported() == crossed)
+    until(lambda: reported() == crossed, "the workers have reported")
     assert "cross-zone" in cluster.forebay("report")

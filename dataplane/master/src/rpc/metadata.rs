@@ -345,6 +345,9 @@ impl Metadata for MetadataService {
         let term = self.leadership.confirmed_term().await?;
         self.admit(node, file.id.ino).await?;
         let current = term.namespace.is_current(file.id.ino, false).await?;
+        if current {
+            term.namespace.require_readable(file.id.ino).await?;
+        }
         Ok(Response::new(v1::IsCurrentResponse { current }))
     }
 

@@ -4,6 +4,7 @@ use crate::leader::term::LeaderTerm;
 use forebay_meta::ProblemReason;
 use forebay_namespace::error::{Result, blocking};
 use forebay_proto::v1::{self, problems_response::Problem};
+use forebay_types::MountId;
 
 /// Problems in an answer, unless the request has a limit.
 const PROBLEMS: usize = 1_000;
@@ -24,7 +25,7 @@ pub(super) async fn list(term: &LeaderTerm, limit: u64) -> Result<v1::ProblemsRe
         .map(|(mount, problem)| Problem {
             mount: term.mounts.path(mount).unwrap_or_default(),
             key: problem.key,
-            reason: explain(problem.reason).to_owned(),
+            reason: explain(problem.reason).to_owned() + cause(term, mount, problem.reason),
         })
         .collect();
     let throttled = term
@@ -40,6 +41,17 @@ pub(super) async fn list(term: &LeaderTerm, limit: u64) -> Result<v1::ProblemsRe
         total,
         throttled,
     })
+}
+
+/// What a user would not think of.
+fn cause(term: &LeaderTerm, mount: MountId, reason: ProblemReason) -> &'static str {
+    let is_directory = |uri: &str| uri.starts_with("file:") || uri.starts_with("pvc:");
+    let row = term.namespace.meta().mount(mount);
+    if reason == ProblemReason::Changed && row.is_some_and(|row| is_directory(&row.spec.uri)) {
+        "; chown and chmod change the version, too, as for the fsGroup of a pod"
+    } else {
+        ""
+    }
 }
 
 fn explain(reason: ProblemReason) -> &'static str {

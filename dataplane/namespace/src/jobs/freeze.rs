@@ -104,8 +104,13 @@ impl Freezing {
     }
 
     async fn directory(&self, dir: Ino) -> Result<(FrozenList, Vec<Ino>)> {
-        self.context.namespace.sync().freeze(dir).await?;
         let meta = self.context.namespace.meta().clone();
+        match self.context.namespace.sync().freeze(dir).await {
+            Err(error) if error.code == Code::PermissionDenied && is_for_fsck(&meta, dir)? => {
+                return Ok((FrozenList::default(), Vec::new()));
+            }
+            listed => listed?,
+        };
         blocking(move || summarize(&meta, dir)).await?
     }
 }
@@ -158,6 +163,12 @@ impl Work for Freezing {
             "its mount is frozen: remove that option instead",
         ))
     }
+}
+
+/// Whether it is the directory that `mkfs` creates for root alone.
+fn is_for_fsck(meta: &Meta, dir: Ino) -> Result<bool> {
+    let state = meta.dir_state(dir)?;
+    Ok(state.is_some_and(|state| *state.prefix == *b"lost+found/"))
 }
 
 /// The digest is a sum, so the order of the listings does not matter.

@@ -117,7 +117,7 @@ impl Reads {
         let engine = self.engine.clone();
         // Otherwise the node of the reader has a worker, which counts its opens and reads.
         let is_for_program = reach == Reach::Peers && !request.cached_only;
-        let mount = file.mount;
+        let FileRef { id, mount, .. } = file;
         let stream = if request.cached_only {
             let stream = ReadStream::cached(engine, file, range).await;
             stream.map_err(|error| status(error.code, error.message))?
@@ -138,6 +138,9 @@ impl Reads {
         let pieces = stream.pieces().map(move |piece| {
             let _member = &member;
             let piece = piece.map_err(|error| status(error.code, error.message))?;
+            if engine.filler.is_continued(id) {
+                return Err(status(Code::Stale, "the file has a new change time"));
+            }
             if is_for_program {
                 engine.sources.count_read(mount, piece.len() as u64);
             }

@@ -33,11 +33,17 @@ use std::{
     },
     time::{Duration, Instant},
 };
-use tokio::{sync::Notify, task::yield_now, time::timeout};
+use tokio::{
+    sync::{Notify, RwLock},
+    task::yield_now,
+    time::timeout,
+};
+use touch::Touches;
 
 mod demand;
 mod page_fill;
 pub mod prefetch;
+mod touch;
 
 /// Largest write to the disk, in bytes.
 const WRITE: usize = 256 << 10;
@@ -48,6 +54,8 @@ const STALE_MEMORY: Duration = Duration::from_secs(3);
 const ROOM_WAIT: Duration = Duration::from_millis(300);
 /// … and after waiting in vain, for how long no other fill waits.
 const ROOM_DESPAIR: Duration = Duration::from_secs(1);
+/// New change times of its file that one page fill outlives. The kubelet sets two.
+const TOUCHES: u32 = 4;
 const SHARDS: usize = 64;
 /// Files whose new keys are remembered.
 const MOVED: usize = 4096;
@@ -99,6 +107,7 @@ pub struct Filler {
     on_stale: OnStale,
     /// Files of renamed directories. Their readers go on with the references that they have.
     moved: Cache<FileId, Arc<FileRef>>,
+    touches: Touches,
     room: Notify,
     /// Until then, no fill waits for space, because the last one did so in vain.
     /// Per mount, because the limit of one tenant says nothing about the room for others.
@@ -118,6 +127,8 @@ struct FileFill {
     file_ref: Arc<FileRef>,
     file: Arc<CachedFile>,
     state: Mutex<FillState>,
+    /// Read while pages are fetched, and written while they are compared with another version.
+    fetching: RwLock<()>,
 }
 
 struct FillState {
@@ -190,6 +201,7 @@ impl Filler {
             shutdown,
             on_stale,
             moved: Cache::new(MOVED),
+            touches: Touches::new(),
             room: Notify::new(),
             no_room_until: Mutex::default(),
             files,
@@ -215,6 +227,7 @@ impl Filler {
                     file_ref: file_ref.clone(),
                     file: file.clone(),
                     state,
+                    fetching: RwLock::new(()),
                 };
                 let file_fill = Arc::new(file_fill);
                 files.insert(file.id(), file_fill.clone());
@@ -253,24 +266,40 @@ impl Filler {
         let mut file_ref = self.located(&file_fill.file_ref);
         let extent = fill.bytes.start / EXTENT_SIZE;
         let is_use = file_fill.state.lock().extents.insert(extent);
+        let mut touches = 0;
         loop {
+            let fetching = file_fill.fetching.read().await;
+            // Other workers have the earlier version.
+            let (source, reach) = match self.touches.continued(file_ref.id) {
+                Some(later) => (later, Reach::Store),
+                None => (file_ref.clone(), reach),
+            };
             let (range, urgency) = (fill.bytes.clone(), fill.urgency.clone());
-            let fetch = self.sources.fetch(file_ref.clone(), range, reach, urgency);
+            let fetch = self.sources.fetch(source.clone(), range, reach, urgency);
             let mut fetch = fetch.counted(is_use);
             let written = match self.begin(&mut fetch, file_fill, fill).await {
                 Ok(writer) => self.transfer(&mut fetch, writer, fill).await,
                 Err(error) => Err(error),
             };
-            match written {
+            let generation = fetch.generation;
+            drop((fetch, fetching));
+            let error = match written {
                 Ok(()) => return FillOutcome::Done,
                 Err(FillError::Cache(error)) => {
                     tracing::debug!(file = %file_fill.file.id(), %error, "cannot cache a file");
                     return FillOutcome::NotCached;
                 }
-                Err(FillError::Source(error)) => {
-                    match self.source_failed(&file_ref, fetch.generation, error).await {
-                        Ok(moved) => file_ref = moved,
-                        Err(error) => return FillOutcome::Failed(error),
+                Err(FillError::Source(error)) => error,
+            };
+            match self.source_failed(&file_ref, generation, error).await {
+                Ok(moved) => file_ref = moved,
+                Err(error) => {
+                    touches += 1;
+                    let goes_on = error.code == Code::Stale
+                        && touches <= TOUCHES
+                        && Box::pin(self.outlive_touch(file_fill, &source)).await;
+                    if !goes_on {
+                        return FillOutcome::Failed(error);
                     }
                 }
             }

@@ -6,7 +6,7 @@ use super::{
     *,
 };
 use crate::releases::command;
-use std::{os::unix::fs::MetadataExt as _, thread};
+use std::os::unix::fs::MetadataExt as _;
 
 /// A volume of a new scratch mount for each worker, as on different nodes.
 pub(super) fn volumes<const WORKERS: usize>(node: &Node) -> [PathBuf; WORKERS] {
@@ -102,13 +102,15 @@ fn lost_files(node: &Node) -> u64 {
     report.usage.iter().map(|mount| mount.lost_files).sum()
 }
 
-/// Runs `forebay drain`. An error is what that has printed.
-fn drain(node: &Node, worker: usize) -> Result<(), String> {
+fn drain_command(node: &Node, worker: usize) -> Forebay {
     let master = node.playground.role("master").next().unwrap();
     let words = format!("drain {}", node.worker(worker).address.as_ref().unwrap());
-    let ended = command(master.address.as_ref().unwrap(), &words)
-        .run()
-        .unwrap();
+    command(master.address.as_ref().unwrap(), &words)
+}
+
+/// Runs `forebay drain`. An error is what that has printed.
+fn drain(node: &Node, worker: usize) -> Result<(), String> {
+    let ended = drain_command(node, worker).run().unwrap();
     let said = String::from_utf8(ended.stderr).unwrap();
     ended.status.success().then_some(()).ok_or(said)
 }
@@ -119,15 +121,13 @@ fn workers_that_are_drained_together_send_nothing_to_each_other() {
     let [here, _, there] = volumes(&node);
     node.await_workers();
     Program::start(&here).run("for n in range(60): write(str(n), bytes([n]) * 3_000_000)");
-    thread::scope(|scope| {
-        let first = scope.spawn(|| drain(&node, 0));
-        eventually("the second worker gets files", PATIENCE, || {
-            fs::read_dir(node.cache(1, "scratch")).is_ok_and(|mut it| it.next().is_some())
-        });
-        drain(&node, 1).unwrap();
-        node.signal_worker(1, Signal::KILL);
-        first.join().unwrap().unwrap();
+    let mut first = drain_command(&node, 0).spawn().unwrap();
+    eventually("the second worker gets files", PATIENCE, || {
+        fs::read_dir(node.cache(1, "scratch")).is_ok_and(|mut it| it.next().is_some())
     });
+    drain(&node, 1).unwrap();
+    node.signal_worker(1, Signal::KILL);
+    assert!(first.wait(2 * PATIENCE).unwrap().success());
     node.signal_worker(0, Signal::KILL);
     Program::start(&there)
         .run("assert all(open(str(n), 'rb').read() == bytes([n]) * 3_000_000 for n in range(60))");

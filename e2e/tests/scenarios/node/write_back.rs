@@ -48,8 +48,9 @@ impl Node {
     }
 
     pub(super) fn await_workers(&self) {
+        let count = self.playground.role("worker").count();
         eventually("the workers know each other", PATIENCE, || {
-            (0..2).all(|n| self.gauge(n, "cluster_workers") == 2)
+            (0..count).all(|n| self.gauge(n, "cluster_workers") == count as u64)
         });
     }
 

@@ -3,6 +3,7 @@
 mod claims;
 mod frozen;
 mod hub;
+mod shares;
 
 use crate::world::World;
 use forebay_testkit::process::Forebay;

@@ -1,11 +1,14 @@
 //! Files and directories as the kernel describes them, and its errors.
 
-use super::root::{LISTING, NO_CLAIM, Root};
+use super::{
+    root::{LISTING, NO_CLAIM, Root},
+    version::{fingerprint, mtime_ns},
+};
 use crate::{
     error::{Error, Result},
     under_store::Object,
 };
-use forebay_types::{Code, Fingerprint};
+use forebay_types::Code;
 use rustix::{
     fd::{AsFd, OwnedFd},
     fs::{AtFlags, FileType, Mode, OFlags, RawDir, Stat, StatxFlags},
@@ -62,28 +65,6 @@ pub(crate) fn failed(what: &str, path: &Path, errno: Errno) -> Error {
         _ => Code::Internal,
     };
     Error::caused(code, format!("cannot {what} {}", path.display()), errno)
-}
-
-pub(crate) fn fingerprint(stat: &Stat) -> Fingerprint {
-    Fingerprint {
-        size: stat.st_size as u64,
-        mtime_ns: mtime_ns(stat),
-        etag: format!(
-            "{:x}-{:x}-{:x}",
-            stat.st_ino, stat.st_ctime, stat.st_ctime_nsec
-        ),
-    }
-}
-
-/// Whether two fingerprints differ at most by the time of a rename.
-pub(crate) fn is_same_file(one: &Fingerprint, other: &Fingerprint) -> bool {
-    (one.size, one.mtime_ns) == (other.size, other.mtime_ns)
-}
-
-fn mtime_ns(stat: &Stat) -> i64 {
-    stat.st_mtime
-        .saturating_mul(1_000_000_000)
-        .saturating_add(stat.st_mtime_nsec as i64)
 }
 
 pub(crate) fn object(key: Vec<u8>, stat: &Stat) -> Object {

@@ -29,10 +29,12 @@ mod reading;
 mod root;
 mod store;
 mod threads;
+mod version;
 mod walk;
 mod writer;
 
 pub use store::LocalStore;
+pub use version::{is_of_directory, is_touched};
 
 pub(crate) static DESCRIPTOR: Descriptor = Descriptor {
     spec: &forebay_ufs_spec::local::STORE,

@@ -1,8 +1,9 @@
 //! A read of a file that fails as soon as the file changes.
 
 use super::{
-    file::{failed, fingerprint},
+    file::failed,
     root::Root,
+    version::{fingerprint, is_touched},
 };
 use crate::error::{Error, Result};
 use bytes::Bytes;
@@ -52,11 +53,16 @@ impl Reading {
 
     fn check(&self) -> Result<()> {
         let stat = rustix::fs::fstat(&self.file).map_err(|e| failed("stat", &self.path, e))?;
-        if fingerprint(&stat) == self.expected {
-            Ok(())
-        } else {
-            Err(stale(&self.path))
+        let found = fingerprint(&stat);
+        if is_touched(&self.expected, &found) {
+            let path = self.path.display();
+            let text = format!("{path} has a new change time, as after chown, chmod or cp -p");
+            return Err(Error::new(Code::Stale, text));
         }
+        if found != self.expected {
+            return Err(stale(&self.path));
+        }
+        Ok(())
     }
 
     /// The next piece of the range, which must not be empty.

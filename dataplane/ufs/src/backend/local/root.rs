@@ -14,7 +14,7 @@ use std::{
     io::Result,
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Once},
 };
 
 /// Stands for a claim that this process does not have.
@@ -30,6 +30,8 @@ pub(super) struct Root {
     pub(super) path: Arc<Path>,
     /// Where its claim is mounted. `None`: links may lead anywhere.
     pub(super) claim: Option<Arc<Path>>,
+    /// Has run once a hidden link was reported.
+    pub(super) hidden_link: Arc<Once>,
 }
 
 fn below<'a>(top: &Path, path: &'a Path) -> io::Result<&'a Path> {

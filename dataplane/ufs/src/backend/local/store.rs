@@ -28,7 +28,7 @@ use std::{
     ops::Range,
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock},
+    sync::{Arc, Once, OnceLock},
 };
 use tokio::{
     sync::{Semaphore, mpsc},
@@ -61,6 +61,7 @@ impl LocalStore {
             Root {
                 path: root.into().into(),
                 claim: None,
+                hidden_link: Arc::new(Once::new()),
             },
             Threads::new(),
         )
@@ -72,6 +73,7 @@ impl LocalStore {
             Root {
                 path: claim.join(directory.trim_end_matches('/')).into(),
                 claim: Some(claim.into()),
+                hidden_link: Arc::new(Once::new()),
             },
             Threads::of_claim(claim),
         )

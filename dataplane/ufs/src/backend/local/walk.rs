@@ -102,11 +102,20 @@ impl Walk {
     /// What a name in the open directory at `path` leads to.
     fn follow(&self, directory: &OwnedFd, path: &Path, name: &OsStr) -> rustix::io::Result<Stat> {
         let own = rustix::fs::statat(directory, name, AtFlags::SYMLINK_NOFOLLOW)?;
-        if FileType::from_raw_mode(own.st_mode) == FileType::Symlink {
-            self.store.stat_from(&self.root, &path.join(name))
-        } else {
-            Ok(own)
+        if FileType::from_raw_mode(own.st_mode) != FileType::Symlink {
+            return Ok(own);
         }
+        let link = path.join(name);
+        let target = self.store.stat_from(&self.root, &link);
+        if self.store.claim.is_some() && matches!(target, Err(Errno::NOENT)) {
+            self.store.hidden_link.call_once(|| {
+                tracing::warn!(
+                    link = %link.display(),
+                    "symbolic links that are broken or lead out of the directory in the URI are hidden, such as this one: mount a directory that contains their targets"
+                );
+            });
+        }
+        target
     }
 
     /// Lists the directory `prefix`; in a recursive walk its directories go to `below`.

@@ -2,11 +2,12 @@
 //! it is on the disk.
 
 use super::{
-    file::{failed, fingerprint, is_absent, is_same_file},
+    file::{failed, is_absent},
     links::check_rename,
     modes,
     root::Root,
     store::LocalStore,
+    version::{fingerprint, is_same_file},
 };
 use crate::{
     description::{Description, Detail},
