@@ -46,7 +46,7 @@ pub use same_bytes::has_same_bytes;
 pub use under_store::{Body, Depth, KeyRange, ListPage, Object, PageQuery, Requests, UnderStore};
 pub use union::{SecondariesInUse, Union, create_parent, secondary_id};
 pub use writer::{
-    Capabilities, Completed, Content, CopySource, Deletion, LargePart, Leftovers, Limits,
+    Capabilities, Checksum, Completed, Content, CopySource, Deletion, LargePart, Leftovers, Limits,
     ListedPart, ListedUpload, NewObject, PART_SIZE, PROBE_PREFIX, Part, PartContent, Precondition,
     PropertiesFrom, Property, Relation, StoreWriter, Upload, writer_for_gateway, writer_of,
 };

@@ -7,14 +7,16 @@ use super::{
     writer::new_mark,
     xml::change_document,
 };
-use crate::{Result, Upload, writer::PROBE_PREFIX};
+use crate::{Checksum, Error, Result, Upload, writer::PROBE_PREFIX};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, StatusCode, header::CONTENT_ENCODING};
+use forebay_types::Code;
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header::CONTENT_ENCODING};
 use std::time::{Duration, Instant};
 
 pub(crate) const CRC32C: HeaderName = HeaderName::from_static("x-amz-checksum-crc32c");
 pub(crate) const TRAILER: HeaderName = HeaderName::from_static("x-amz-trailer");
+const ALGORITHM: HeaderName = HeaderName::from_static("x-amz-checksum-algorithm");
 const DECODED_LENGTH: HeaderName = HeaderName::from_static("x-amz-decoded-content-length");
 
 /// Bytes of a body whose MD5 is not worth saving.
@@ -26,26 +28,22 @@ const TRUSTED: Duration = Duration::from_hours(1);
 /// Bytes of a chunk of a body with a trailer.
 const CHUNK: u64 = 256 << 10;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Checksum {
-    Md5,
-    /// CRC32C in a header.
-    Header,
-    /// Also in a trailer, so that a stream is read once.
-    Trailer,
-}
-
 /// What is known of a store. Pure.
 #[derive(Debug, Default)]
 pub(super) struct Checksums {
     found: Option<(Checksum, Instant)>,
     /// Bytes that it has accepted since the last probe.
     pub(super) uploaded: u64,
+    /// It has refused an upload in parts with CRC32C, which a probe did not foresee.
+    has_refused: bool,
 }
 
 impl Checksums {
     /// `None`: the caller has to probe. Others use MD5 meanwhile.
     fn choose(&mut self, bytes: u64, now: Instant) -> Option<Checksum> {
+        if self.has_refused {
+            return Some(Checksum::Md5);
+        }
         if let Some((found, _)) = self
             .found
             .filter(|(_, at)| now.saturating_duration_since(*at) < TRUSTED)
@@ -60,11 +58,17 @@ impl Checksums {
     }
 
     pub(super) fn set(&mut self, found: Checksum, now: Instant) {
-        *self = Checksums {
-            found: Some((found, now)),
-            uploaded: 0,
-        };
+        self.found = Some((found, now));
+        self.uploaded = 0;
     }
+}
+
+/// The properties with which an upload starts whose parts have this checksum.
+pub(super) fn announced(mut properties: HeaderMap, checksum: Checksum) -> HeaderMap {
+    if checksum != Checksum::Md5 {
+        properties.insert(ALGORITHM, HeaderValue::from_static("CRC32C"));
+    }
+    properties
 }
 
 pub(super) fn with_crc(request: Draft, crc: u32) -> Result<Draft> {
@@ -167,11 +171,29 @@ impl Bucket {
         if let Some(known) = self.checksums.lock().choose(bytes, Instant::now()) {
             return known;
         }
-        let found = Box::pin(self.probe_checksums())
-            .await
-            .unwrap_or(Checksum::Md5);
+        self.find_checksum().await
+    }
+
+    /// Probes now, however little was uploaded.
+    pub(super) async fn find_checksum(&self) -> Checksum {
+        let found = Box::pin(self.probe_checksums()).await;
+        let found = found.unwrap_or(Checksum::Md5);
         self.checksums.lock().set(found, Instant::now());
         found
+    }
+
+    /// The error of a step of an upload in parts. If CRC32C may be its cause, it asks for a new upload, which gets MD5.
+    pub(super) fn blame_checksum(&self, checksum: Checksum, error: Error) -> Error {
+        let is_refusal = matches!(error.code, Code::InvalidArgument | Code::Unsupported);
+        if checksum == Checksum::Md5 || !is_refusal {
+            return error;
+        }
+        tracing::warn!(%error, "the store refuses an upload in parts with CRC32C: using MD5");
+        self.checksums.lock().has_refused = true;
+        Error {
+            code: Code::NotFound,
+            ..error
+        }
     }
 
     /// Uses an upload that is never completed, so that no object appears.
@@ -182,19 +204,17 @@ impl Bucket {
             &Bytes::from_static(b"probe"),
         );
         let key = &self.absolute(format!("{PROBE_PREFIX}{mark}").as_bytes());
-        let started = self
-            .send_change(
-                key,
-                &Change::CreateUpload { mark, properties },
-                Checksum::Md5,
-            )
-            .await
-            .ok()??;
+        let create = Change::CreateUpload {
+            mark,
+            properties: &announced(HeaderMap::new(), Checksum::Header),
+        };
+        let started = self.send_change(key, &create, Checksum::Md5).await.ok()??;
         let upload = &Upload {
             key: key.clone(),
             id: change_document(&started.document).ok()?.upload?,
             mark: Some(mark.clone()),
             original: None,
+            checksum: Checksum::Header,
         };
         let (part, put) = (
             Change::UploadPart {

@@ -41,11 +41,19 @@ impl ObjectStore {
 
     /// The properties of an upload in parts, which does not know yet what it will replace.
     pub(super) async fn properties_at(&self, key: &Bytes) -> Result<HeaderMap> {
+        Ok(self.replaced_at(key).await?.0)
+    }
+
+    /// [`ObjectStore::properties_at`], and the size of the object that is there now.
+    pub(super) async fn replaced_at(&self, key: &Bytes) -> Result<(HeaderMap, u64)> {
         match self.bucket.head(key).await {
-            Ok((_, old)) => self.properties(key, Origin::Edit(&old)).await,
+            Ok((object, old)) => {
+                let properties = self.properties(key, Origin::Edit(&old)).await?;
+                Ok((properties, object.fingerprint.size))
+            }
             // Without the permission to list, a missing object is denied.
             Err(error) if matches!(error.code, Code::NotFound | Code::PermissionDenied) => {
-                self.properties(key, Origin::New(key)).await
+                Ok((self.properties(key, Origin::New(key)).await?, 0))
             }
             Err(error) => Err(error),
         }

@@ -3,6 +3,7 @@
 use super::{
     bucket::MAX_LISTING,
     change::{Change, Purpose},
+    checksum::{CRC32C, announced},
     conditional::ANYTHING,
     properties::named_encryption,
     refusal::Operation,
@@ -17,8 +18,9 @@ use crate::{
     http::{encode::push_query, endpoint::Endpoint},
     retry::{Attempts, Failure},
     writer::{
-        Completed, Content, ListedPart, ListedUpload, MAX_LISTED, Part, PartContent, Precondition,
-        PropertiesFrom, StoreWriter as _, Upload, too_many_uploads, unable,
+        Checksum, Completed, Content, ListedPart, ListedUpload, MAX_LISTED, PART_SIZE, Part,
+        PartContent, Precondition, PropertiesFrom, StoreWriter as _, Upload, too_many_uploads,
+        unable,
     },
 };
 use bytes::Bytes;
@@ -41,8 +43,16 @@ impl ObjectStore {
         let absolute = self.bucket.absolute(key);
         let route = self.bucket.route();
         let mut copy_of = None;
-        let properties = &match from {
-            PropertiesFrom::Replaced => self.properties_at(&absolute).await?,
+        // Other processes send the parts of a client's upload, and not every store gives a copied part a CRC.
+        let mut checksum = Checksum::Md5;
+        let properties = match from {
+            PropertiesFrom::Replaced => {
+                let (properties, old_size) = self.replaced_at(&absolute).await?;
+                if old_size <= MIN_COPIED {
+                    checksum = self.bucket.checksum_for(PART_SIZE).await;
+                }
+                properties
+            }
             PropertiesFrom::Original(original) => {
                 copy_of = Some(Box::new(original.clone()));
                 self.properties_of_copy(&absolute, original).await?
@@ -57,6 +67,7 @@ impl ObjectStore {
                 self.chosen_properties(&absolute, headers, original).await?
             }
         };
+        let properties = &announced(properties, checksum);
         let mark = new_mark();
         let create = Change::CreateUpload {
             mark: &mark,
@@ -72,6 +83,7 @@ impl ObjectStore {
             id: id.unwrap_or_else(|| route.writes().upload_id(&mark, properties)),
             mark: Some(mark),
             original: copy_of,
+            checksum,
         })
     }
 
@@ -135,12 +147,16 @@ impl ObjectStore {
         };
         let written = self.bucket.write(&key, &change).await;
         let headers = written
-            .map_err(|refused| refused.error)?
+            .map_err(|refused| self.bucket.blame_checksum(upload.checksum, refused.error))?
             .map(|it| it.headers);
         let route = self.bucket.route();
         let part = headers.and_then(|headers| {
             let etag = route.writes().etag_of_part(upload, number, &headers)?;
+            let crc = headers
+                .get(CRC32C)
+                .filter(|_| upload.checksum != Checksum::Md5);
             Some(Part {
+                crc: crc.and_then(|crc| crc.to_str().ok()).map(str::to_owned),
                 encryption: named_encryption(&headers),
                 ..Part::new(number, &etag)
             })
@@ -210,7 +226,10 @@ impl ObjectStore {
             .await;
         match (&upload.mark, sent) {
             (Some(mark), Ok(written)) => Ok(self.own_object(&key, mark, written).await?.into()),
-            (Some(mark), Err(refused)) => Ok(self.made_before(&key, mark, refused).await?.into()),
+            (Some(mark), Err(refused)) => match self.made_before(&key, mark, refused).await {
+                Ok(made) => Ok(made.into()),
+                Err(error) => Err(self.bucket.blame_checksum(upload.checksum, error)),
+            },
             (None, Ok(_)) => self.present_object(upload, parts, None).await,
             (None, Err(Refused { error, .. }))
                 if matches!(error.code, Code::Stale | Code::NotFound) =>

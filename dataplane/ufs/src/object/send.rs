@@ -3,7 +3,7 @@
 use super::{
     bucket::{Bucket, MAX_ERROR_DOCUMENT},
     change::Change,
-    checksum::{Checksum, Chunks, checked_bytes, with_crc},
+    checksum::{Chunks, checked_bytes, with_crc},
     refusal::Operation,
     request::Draft,
     xml::{self, change_document},
@@ -13,7 +13,7 @@ use crate::{
     http::client::Response,
     retry::{Attempts, Failure, Retry},
     under_store::Object,
-    writer::{LargePart, Precondition},
+    writer::{Checksum, LargePart, Precondition},
 };
 use bytes::Bytes;
 use forebay_types::Code;
@@ -116,7 +116,13 @@ impl Bucket {
         change: &Change<'_>,
     ) -> Result<Option<Written>, Failure> {
         let bytes = checked_bytes(change);
-        self.send_change(key, change, self.checksum_for(bytes).await)
+        let checksum = match change {
+            Change::UploadPart { upload, .. } | Change::UploadLargePart { upload, .. } => {
+                upload.checksum
+            }
+            _ => self.checksum_for(bytes).await,
+        };
+        self.send_change(key, change, checksum)
             .await
             .inspect(|_| self.checksums.lock().uploaded += bytes)
     }
@@ -160,7 +166,7 @@ impl Bucket {
             Change::UploadPart {
                 has_checksum: false,
                 ..
-            } => send(request.unchecked()).await?,
+            } if checksum == Checksum::Md5 => send(request.unchecked()).await?,
             Change::Put { content, .. } | Change::UploadPart { content, .. }
                 if checksum != Checksum::Md5 =>
             {
@@ -186,7 +192,9 @@ impl Bucket {
                 self.checksums
                     .lock()
                     .set(Checksum::Md5, std::time::Instant::now());
-                failure.retry = Retry::Backoff;
+                if matches!(change, Change::Put { .. } | Change::PutLarge { .. }) {
+                    failure.retry = Retry::Backoff;
+                }
             }
             if status == StatusCode::CONFLICT
                 && failure.error.code.is_transient()

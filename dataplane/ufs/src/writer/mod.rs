@@ -9,7 +9,7 @@ pub use object::{
     Content, CopySource, Deletion, LargePart, Leftovers, NewObject, Precondition, PropertiesFrom,
     Property,
 };
-pub use upload::{Completed, ListedPart, ListedUpload, Part, PartContent, Upload};
+pub use upload::{Checksum, Completed, ListedPart, ListedUpload, Part, PartContent, Upload};
 pub(crate) use upload::{MAX_LISTED, too_many_uploads};
 
 use crate::{

@@ -26,6 +26,18 @@ pub struct Upload {
     pub mark: Option<String>,
     /// The object that it is a copy of.
     pub original: Option<Box<Description>>,
+    /// What protects its parts. S3 demands the same for all of them, and that the start of the upload names a CRC.
+    pub checksum: Checksum,
+}
+
+/// What protects the body of a request to an object store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Checksum {
+    Md5,
+    /// CRC32C in a header.
+    Header,
+    /// Also in a trailer, so that a stream is read once.
+    Trailer,
 }
 
 impl Upload {
@@ -36,6 +48,7 @@ impl Upload {
             id: id.to_owned(),
             mark: None,
             original: None,
+            checksum: Checksum::Md5,
         }
     }
 }
@@ -79,6 +92,8 @@ pub struct Part {
     pub etag: String,
     /// As in a [`Receipt`].
     pub encryption: Headers,
+    /// Its CRC32C in Base64, if the completion has to repeat that.
+    pub crc: Option<String>,
 }
 
 impl Part {
@@ -88,6 +103,7 @@ impl Part {
             number,
             etag: unquoted.unwrap_or(etag).to_owned(),
             encryption: Headers::new(),
+            crc: None,
         }
     }
 }

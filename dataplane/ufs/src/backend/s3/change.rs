@@ -215,8 +215,12 @@ fn list(parts: &[Part]) -> Bytes {
         let etag = quick_xml::escape::escape(xml::etag(&part.etag));
         let _ = write!(
             document,
-            "<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"
+            "<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag>"
         );
+        if let Some(crc) = part.crc.as_deref().map(quick_xml::escape::escape) {
+            let _ = write!(document, "<ChecksumCRC32C>{crc}</ChecksumCRC32C>");
+        }
+        document.push_str("</Part>");
     }
     document.push_str("</CompleteMultipartUpload>");
     document.into()

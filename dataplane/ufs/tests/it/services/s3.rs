@@ -2,7 +2,7 @@ use super::server::{Answer, MISSING, Server, version};
 use bytes::Bytes;
 use forebay_types::Code;
 use forebay_ufs::{
-    CopySource, Deletion, Depth, Leftovers, NewObject, Part, PartContent, Precondition,
+    Checksum, CopySource, Deletion, Depth, Leftovers, NewObject, Part, PartContent, Precondition,
     PropertiesFrom, Upload,
 };
 use futures::TryStreamExt as _;
@@ -192,10 +192,8 @@ async fn an_upload_is_complete_only_if_the_store_says_so() {
     let server = Server::start().await;
     let store = server.open("s3://b", "anonymous=true");
     let upload = Upload {
-        original: None,
-        key: "k".into(),
-        id: "u".to_owned(),
         mark: Some("m".to_owned()),
+        ..Upload::with_id(b"k", "u")
     };
     let parts = [Part::new(1, "p")];
     let complete = || {
@@ -324,10 +322,8 @@ fn a_directory_bucket_is_refused_with_the_reason() {
 
 fn upload() -> Upload {
     Upload {
-        original: None,
-        key: "k".into(),
-        id: "u".to_owned(),
         mark: Some(String::new()),
+        ..Upload::with_id(b"k", "u")
     }
 }
 
@@ -411,4 +407,65 @@ async fn the_deletion_of_any_version_needs_a_head_only_after_a_refusal() {
         server.expect(&script, delete()).await.0.unwrap_err().code,
         Code::Stale
     );
+}
+
+#[tokio::test]
+async fn all_parts_of_an_upload_have_one_checksum_and_a_refused_completion_ends_crc() {
+    const CREATED: Answer = (200, "", "<R><UploadId>u</UploadId></R>");
+    const WRONG: Answer = (400, "", "<Error><Code>BadDigest</Code></Error>");
+    const WITH_CRC: Answer = (200, "etag: \"p\"|x-amz-checksum-crc32c: Nks/tw==", "");
+    const ALGORITHM: &str = "x-amz-checksum-algorithm";
+    let server = Server::start().await;
+    let store = server.open("s3://b", "anonymous=true");
+    let writer = store.writer().unwrap();
+    let start = || writer.create_upload(b"k", PropertiesFrom::Replaced);
+    let plain_start = [("HEAD", MISSING), ("POST /b/k?uploads", CREATED)];
+
+    // More bytes than a probe waits for.
+    let early = server.expect(&plain_start, start()).await.0.unwrap();
+    let content = Bytes::from(vec![0; 16 << 20]);
+    for number in 1..=9 {
+        let part = writer.upload_part(&early, number, content.clone().into());
+        let (_, sent) = server.expect(&[("PUT /b/k?part", STORED)], part).await;
+        assert_ne!(sent[0].header("content-md5"), "");
+    }
+
+    let script = [
+        ("HEAD", MISSING),
+        ("POST /b/.forebay-probe-", CREATED),
+        ("PUT", WRONG),
+        ("PUT", WITH_CRC),
+        ("PUT", WRONG),
+        ("PUT", STORED),
+        ("DELETE", (204, "", "")),
+        ("POST /b/k?uploads", CREATED),
+    ];
+    let (upload, sent) = server.expect(&script, start()).await;
+    let upload = upload.unwrap();
+    assert_eq!(upload.checksum, Checksum::Header);
+    assert_eq!([1, 7].map(|at| sent[at].header(ALGORITHM)), ["CRC32C"; 2]);
+    let small = writer.upload_part(&upload, 1, Bytes::from("abc").into());
+    let (part, sent) = server.expect(&[("PUT", WITH_CRC)], small).await;
+    assert_eq!(
+        ["x-amz-checksum-crc32c", "content-md5"].map(|name| sent[0].header(name)),
+        ["Nks/tw==", ""]
+    );
+
+    let parts = [part.unwrap()];
+    let refusal = (400, "", "<Error><Code>InvalidPart</Code></Error>");
+    let complete = writer.complete_upload(&upload, &parts, None);
+    let (refused, sent) = server.expect(&[("POST", refusal)], complete).await;
+    let list = String::from_utf8_lossy(&sent[0].body);
+    assert!(
+        list.contains("<ChecksumCRC32C>Nks/tw==</ChecksumCRC32C></Part>"),
+        "{list}"
+    );
+    assert_eq!(
+        refused.unwrap_err().code,
+        Code::NotFound,
+        "it needs a new upload"
+    );
+    let (again, sent) = server.expect(&plain_start, start()).await;
+    assert_eq!(again.unwrap().checksum, Checksum::Md5);
+    assert_eq!(sent[1].header(ALGORITHM), "");
 }
