@@ -35,7 +35,7 @@ pub static STORE: StoreSpec = StoreSpec {
         StoreOption::new(
             "path_style",
             ValueType::Boolean,
-            Described("`true` if an endpoint is set or the bucket name contains dots"),
+            Described("`addressing_style` of the profile, else `true` if an endpoint is set or the bucket name contains dots"),
             "`true` requests `http://host/bucket/key`, `false` requests `http://bucket.host/key`",
         ),
         ANONYMOUS,

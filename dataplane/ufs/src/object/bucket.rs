@@ -1,6 +1,7 @@
 //! Requests about the objects of a bucket, repeated after transient failures.
 
 use super::{
+    headers::{fingerprint, is_weak, modified_ns, text},
     protocol::{Adaptation, Route, failure},
     refusal::{Operation, Refusal},
     request::{Draft, ListQuery},
@@ -10,28 +11,22 @@ use super::{
 use crate::{
     counter::Counter,
     error::{Error, Result},
-    http::{
-        client::{Body as HttpBody, Response},
-        reading::Ranges,
-    },
+    http::client::Response,
     location::Location,
     options::Options,
     retry::{Attempts, Failure, Retry, RetryPolicy},
     under_store::Object,
 };
 use bytes::{Bytes, BytesMut};
-use forebay_types::{Code, Fingerprint, mount_option::FROZEN};
+use forebay_types::{Code, mount_option::FROZEN};
 use http::{
     HeaderMap, Method, StatusCode,
-    header::{CONTENT_LENGTH, CONTENT_RANGE, ETAG, HeaderName, LAST_MODIFIED},
+    header::{CONTENT_LENGTH, ETAG, LAST_MODIFIED},
 };
 use parking_lot::{Mutex, RwLock};
-use std::{
-    ops::Range,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::Relaxed},
 };
 use tokio::sync::OnceCell;
 
@@ -54,7 +49,7 @@ pub(crate) struct Bucket {
     /// Whether the store URL-encodes keys without saying so; found out when a key looks like it.
     encodes_keys: OnceCell<bool>,
     /// The store refuses `If-Match` with the present etag: only responses can be compared.
-    rejects_conditions: AtomicBool,
+    pub(super) rejects_conditions: AtomicBool,
     /// It has shown directories as objects whose keys do not end in `/`.
     pub(super) has_folders: AtomicBool,
     pub(super) checksums: Mutex<super::checksum::Checksums>,
@@ -358,7 +353,7 @@ impl Bucket {
         }))
     }
 
-    async fn try_stat(&self, key: &Bytes) -> Result<Object, Failure> {
+    pub(super) async fn try_stat(&self, key: &Bytes) -> Result<Object, Failure> {
         Ok(self.try_head(key, None).await?.0)
     }
 
@@ -374,11 +369,15 @@ impl Bucket {
         }
         self.counter.stat();
         let route = self.route();
-        let request = route.of_version(
-            Draft::object(Method::HEAD, route.client.endpoint(), key),
-            version,
-        );
-        let response = self.send(&route, request).await?;
+        let request = || {
+            let request = Draft::object(Method::HEAD, route.client.endpoint(), key);
+            route.of_version(request, version)
+        };
+        let mut response = self.send(&route, request()).await?;
+        if is_weak(&response.head.headers) && !response.head.headers.contains_key(CONTENT_LENGTH) {
+            drop(response);
+            response = self.send(&route, request().accepting_gzip()).await?;
+        }
         if response.head.status != StatusCode::OK {
             return Err(self.refused(&route, Operation::Stat, key, response).await);
         }
@@ -393,111 +392,6 @@ impl Bucket {
         };
         Ok((object, response.head.headers))
     }
-
-    /// The bytes `range` of an object, if the response proves that it has the expected version.
-    pub(super) async fn try_read(
-        &self,
-        key: &Bytes,
-        version: Option<&Version>,
-        range: &Range<u64>,
-        expected: &Fingerprint,
-    ) -> Result<HttpBody, Failure> {
-        self.counter.read();
-        let route = self.route();
-        // In a frozen mount the response is proof enough, and a refusal would cost a HEAD.
-        let condition = if self.versions.is_some() || self.rejects_conditions.load(Relaxed) {
-            ""
-        } else {
-            &expected.etag
-        };
-        let request = route.of_version(
-            Draft::object(Method::GET, route.client.endpoint(), key),
-            version,
-        );
-        let request = request.part(range, condition).map_err(Failure::permanent)?;
-        let response = self.send(&route, request).await?;
-        let headers = &response.head.headers;
-        if response.head.status == StatusCode::OK {
-            self.check_origin(&route, "read", key, headers)?;
-        }
-        let total = match response.head.status {
-            StatusCode::PARTIAL_CONTENT => {
-                let content = text(headers, CONTENT_RANGE).and_then(content_range);
-                let Some((sent, total)) = content else {
-                    return Err(self.unexpected("read", key, "the response has no Content-Range"));
-                };
-                // A store that ignores If-Match and has a shorter object now sends less.
-                if sent != *range {
-                    return Err(self.stale(key));
-                }
-                total
-            }
-            StatusCode::OK if *range == (0..expected.size) => {
-                text(headers, CONTENT_LENGTH).and_then(|length| length.parse().ok())
-            }
-            StatusCode::OK => {
-                return Err(self.unexpected("read", key, "the store does not support ranges"));
-            }
-            status => {
-                let refused = self.refused(&route, Operation::Read, key, response);
-                let mut failure = refused.await;
-                if status == StatusCode::PRECONDITION_FAILED
-                    && self.rejects_condition(key, expected).await
-                {
-                    failure.retry = Retry::Immediately;
-                }
-                return Err(failure);
-            }
-        };
-        let seen = fingerprint(headers, total.unwrap_or(expected.size));
-        if seen.etag.is_empty() != expected.etag.is_empty() {
-            return Err(self.unexpected("read", key, "the store does not always send an etag"));
-        }
-        if seen != *expected {
-            return Err(self.stale(key));
-        }
-        Ok(response.body)
-    }
-
-    /// Finds out, after a refusal, whether the store rejects `If-Match` although the object still has the
-    /// expected version.
-    async fn rejects_condition(&self, key: &Bytes, expected: &Fingerprint) -> bool {
-        let seen = self.try_stat(key).await;
-        let rejects = seen.is_ok_and(|seen| seen.fingerprint == *expected);
-        if rejects && !self.rejects_conditions.swap(true, Relaxed) {
-            tracing::info!(
-                uri = self.uri(key),
-                "the store rejects If-Match: comparing responses instead"
-            );
-        }
-        rejects
-    }
-}
-
-impl Ranges for Bucket {
-    async fn request(
-        &self,
-        key: &Bytes,
-        range: &Range<u64>,
-        expected: &Fingerprint,
-    ) -> Result<HttpBody, Failure> {
-        match &self.versions {
-            Some(versions) => Box::pin(versions.read(self, key, range, expected)).await,
-            None => self.try_read(key, None, range, expected).await,
-        }
-    }
-
-    fn name(&self, key: &[u8]) -> String {
-        self.uri(key)
-    }
-
-    fn policy(&self) -> &RetryPolicy {
-        &self.policy
-    }
-
-    fn counter(&self) -> &Counter {
-        &self.counter
-    }
 }
 
 /// [`Error::into_unavailable`], and a response that is not a listing comes from a proxy or a starting gateway.
@@ -508,97 +402,5 @@ pub(crate) fn into_unavailable(error: Error) -> Error {
             ..error
         },
         _ => error.into_unavailable(),
-    }
-}
-
-pub(super) fn text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
-    headers.get(name)?.to_str().ok()
-}
-
-/// The fingerprint of an object, from the headers of a response.
-pub(crate) fn fingerprint(headers: &HeaderMap, size: u64) -> Fingerprint {
-    let etag = xml::etag(text(headers, ETAG).unwrap_or_default());
-    let mtime_ns = if etag.is_empty() {
-        modified_ns(headers)
-    } else {
-        0
-    };
-    Fingerprint {
-        size,
-        mtime_ns,
-        etag,
-    }
-}
-
-/// Its modification time in nanoseconds since the Unix epoch; 0 if there is none.
-fn modified_ns(headers: &HeaderMap) -> i64 {
-    let parser = jiff::fmt::rfc2822::DateTimeParser::new();
-    let time = text(headers, LAST_MODIFIED).and_then(|time| parser.parse_timestamp(time).ok());
-    time.map_or(0, xml::nanoseconds)
-}
-
-/// `bytes 0-9/100` as the range and, unless it is `*`, the size.
-pub(crate) fn content_range(text: &str) -> Option<(Range<u64>, Option<u64>)> {
-    let (range, total) = text.strip_prefix("bytes ")?.split_once('/')?;
-    let (first, last) = range.split_once('-')?;
-    let range = first.parse().ok()?..last.parse::<u64>().ok()?.checked_add(1)?;
-    let total = if total == "*" {
-        None
-    } else {
-        Some(total.parse().ok()?)
-    };
-    Some((range, total))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn content_ranges_are_read_whole_or_not_at_all() {
-        assert_eq!(content_range("bytes 0-9/100"), Some((0..10, Some(100))));
-        assert_eq!(content_range("bytes 5-5/*"), Some((5..6, None)));
-        for bad in [
-            "",
-            "bytes */100",
-            "bytes 0-/1",
-            "bytes 0-18446744073709551615/1",
-            "0-9/100",
-        ] {
-            assert_eq!(content_range(bad), None, "{bad}");
-        }
-    }
-
-    #[test]
-    fn an_etag_makes_the_time_irrelevant() {
-        let mut headers = HeaderMap::new();
-        headers.insert(
-            LAST_MODIFIED,
-            "Wed, 21 Oct 2015 07:28:00 GMT".parse().unwrap(),
-        );
-        let (print, time) = (fingerprint(&headers, 5), modified_ns(&headers));
-        assert_eq!(
-            (print.mtime_ns, time),
-            (1_445_412_480_000_000_000, 1_445_412_480_000_000_000)
-        );
-        headers.insert(ETAG, "\"e\"".parse().unwrap());
-        let (print, time) = (fingerprint(&headers, 5), modified_ns(&headers));
-        assert_eq!((print.mtime_ns, print.etag.as_str()), (0, "\"e\""));
-        assert!(time > 0);
-    }
-
-    #[test]
-    fn fuzz_headers_of_objects() {
-        let corpus = ["Wed, 21 Oct 2015 07:28:00 GMT", "bytes 0-9/100", "W/\"e\""];
-        forebay_fuzz::fuzz(&corpus, |bytes| {
-            let Ok(value) = http::HeaderValue::from_bytes(bytes) else {
-                return;
-            };
-            let _ = value.to_str().map(content_range);
-            let mut headers = HeaderMap::new();
-            headers.insert(LAST_MODIFIED, value.clone());
-            headers.insert(ETAG, value);
-            drop((fingerprint(&headers, 5), modified_ns(&headers)));
-        });
     }
 }

@@ -1,8 +1,8 @@
 //! Copies and renames within a bucket.
 
 use super::{
-    bucket::fingerprint,
     change::{Change, CopyState, Expected, Purpose},
+    headers::fingerprint,
     properties::{Origin, named_encryption},
     send::Refused,
     store::ObjectStore,
@@ -24,6 +24,9 @@ use tokio::time::{Instant, sleep};
 /// How long a copy may go on after the response, and how often the store is asked about it.
 const COPY_TIMEOUT: Duration = Duration::from_mins(10);
 const COPY_POLL: Duration = Duration::from_millis(200);
+
+/// A store hides tags from a caller without these permissions, so nothing shows whether they are the cause.
+const COPIES_TAGS: &str = "; to copy or rename an object with tags, they also need s3:GetObjectTagging and s3:PutObjectTagging";
 
 /// An object that has the expected version.
 pub(super) struct Source<'a> {
@@ -171,6 +174,13 @@ impl ObjectStore {
         };
         let copied = match self.bucket.write_while(to, &copy, compared).await {
             Ok(copied) => copied.ok_or_else(|| self.incomplete(to, "the store cannot copy"))?,
+            Err(Refused { mut error, .. })
+                if error.code == Code::PermissionDenied
+                    && writes.tagging().is_some_and(|it| it.is_copied) =>
+            {
+                error.message.push_str(COPIES_TAGS);
+                return Err(error);
+            }
             Err(refused) => {
                 self.copied_before(source, to, refused).await?;
                 return self.finish_copy(to, size).await;

@@ -15,7 +15,10 @@ use forebay_types::Code;
 use futures::{StreamExt, TryStreamExt as _, channel::mpsc};
 use http::{
     HeaderMap, HeaderValue, Method, Request, Uri,
-    header::{CONTENT_LENGTH, HOST, HeaderName, IF_MATCH, IF_NONE_MATCH, RANGE, USER_AGENT},
+    header::{
+        ACCEPT_ENCODING, CONTENT_LENGTH, HOST, HeaderName, IF_MATCH, IF_NONE_MATCH, RANGE,
+        USER_AGENT,
+    },
 };
 use http_body_util::{BodyExt, Either, Full, StreamBody};
 use hyper::body::Frame;
@@ -123,6 +126,13 @@ impl Draft {
             self.headers.insert(IF_MATCH, value);
         }
         Ok(self)
+    }
+
+    /// Asks for an object with `Content-Encoding: gzip` as it is stored. A proxy may then compress other objects.
+    pub(crate) fn accepting_gzip(mut self) -> Draft {
+        self.headers
+            .insert(ACCEPT_ENCODING, HeaderValue::from_static("gzip"));
+        self
     }
 
     /// Adds a parameter. Signatures want their names in order: the caller keeps it.

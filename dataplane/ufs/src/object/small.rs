@@ -1,10 +1,6 @@
 //! Reads a small object of any version with one request.
 
-use super::{
-    bucket::{Bucket, text},
-    refusal::Operation,
-    request::Draft,
-};
+use super::{bucket::Bucket, headers::text, refusal::Operation, request::Draft};
 use crate::{
     error::Result,
     retry::{Attempts, Failure},

@@ -5,9 +5,9 @@
 //! has the requests of a service, and says whether versions are compared by the store or here.
 
 use super::{
-    bucket::fingerprint,
     change::{Change, Expected, Purpose},
     conditional::{ANYTHING, REFUSALS},
+    headers::fingerprint,
     properties::{Origin, named_encryption},
     send::{Refused, Written},
     store::ObjectStore,

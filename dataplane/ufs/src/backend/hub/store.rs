@@ -13,7 +13,7 @@ use crate::{
         encode::encode,
         reading::{self, Ranges},
     },
-    object::{bucket::content_range, xml::nanoseconds},
+    object::{headers::content_range, xml::nanoseconds},
     options::Options,
     retry::{Attempts, Failure, RetryPolicy},
     under_store::{Body, Depth, ListPage, Object, Requests, UnderStore},

@@ -105,7 +105,7 @@ impl Service {
             return Err(Error::new(Code::InvalidArgument, text));
         }
         // A dot in the name of a bucket would not match the wildcard of Amazon's certificate.
-        let path_style = options.boolean("path_style");
+        let path_style = options.boolean("path_style").or(path_style_of(&profile));
         let path_style =
             path_style.unwrap_or_else(|| url.is_some() || location.authority.contains('.'));
         let bundle =
@@ -210,6 +210,23 @@ fn load_profile(wanted: Option<&str>, environment: &Context) -> Result<Profile> 
     Ok(profile)
 }
 
+/// What `addressing_style` in the profile's block `s3` asks for.
+fn path_style_of(profile: &Profile) -> Option<bool> {
+    let mut settings = profile
+        .get("s3")?
+        .lines()
+        .filter_map(|line| line.split_once('='));
+    match settings
+        .find(|(key, _)| key.trim() == "addressing_style")?
+        .1
+        .trim()
+    {
+        "path" => Some(true),
+        "virtual" => Some(false),
+        _ => None,
+    }
+}
+
 /// At least one of them is in every useful profile.
 const PROFILE_KEYS: [&str; 9] = [
     "aws_access_key_id",
@@ -246,7 +263,8 @@ mod tests {
         async fn file_read(&self, path: &str) -> reqsign_core::Result<Vec<u8>> {
             let text = match path {
                 "/h/.aws/config" => {
-                    "[default]\nregion = eu-west-1\n[profile dev]\nregion=x\nendpoint_url = http://h:1\n"
+                    "[default]\nregion = eu-west-1\n[profile dev]\nregion=x\nendpoint_url = http://h:1\n\
+                     [profile hosts]\nendpoint_url = http://h:1\ns3 =\n  a = b\n  addressing_style = virtual\n"
                 }
                 "/h/.aws/credentials" => {
                     "[dev]\naws_access_key_id = D\naws_secret_access_key = b=c\n"
@@ -299,6 +317,18 @@ mod tests {
                 &[],
                 &[("region", "cn-north-1")],
                 pair("https://b.s3.cn-north-1.amazonaws.com.cn", "/"),
+            ),
+            (
+                "s3://b",
+                &[("AWS_PROFILE", "hosts")],
+                &[],
+                pair("http://b.h:1", "/"),
+            ),
+            (
+                "s3://b",
+                &[("AWS_PROFILE", "hosts")],
+                &[("path_style", "true")],
+                pair("http://h:1", "/b/"),
             ),
             (
                 "s3://b",

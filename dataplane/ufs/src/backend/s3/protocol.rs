@@ -37,6 +37,9 @@ const OUTDATED_KEYS: [&str; 7] = [
     "TokenRefreshRequired",
 ];
 
+/// How Alibaba Cloud OSS and Tencent COS refuse a bucket in the path.
+const HOSTS_ONLY: [&str; 2] = ["SecondLevelDomainForbidden", "PathStyleDomainForbidden"];
+
 pub(super) struct S3 {
     pub(super) service: Arc<Service>,
     region: String,
@@ -159,6 +162,14 @@ impl Protocol for S3 {
                     (None, None) => "the bucket is in another region: set the option region".into(),
                 };
                 never(Code::InvalidArgument, why)
+            }
+            (400 | 403, code)
+                if self.service.path_style
+                    && (HOSTS_ONLY.contains(&code)
+                        || said.replace('-', " ").contains("virtual host")) =>
+            {
+                let why = "the service takes the bucket only in the host name: set the option path_style=false";
+                never(Code::InvalidArgument, why.to_owned())
             }
             (400, "RequestTimeout") => {
                 Some((Code::Timeout, Retry::Backoff, refusal.server_message()))

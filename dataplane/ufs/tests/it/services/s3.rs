@@ -469,3 +469,55 @@ async fn all_parts_of_an_upload_have_one_checksum_and_a_refused_completion_ends_
     assert_eq!(again.unwrap().checksum, Checksum::Md5);
     assert_eq!(sent[1].header(ALGORITHM), "");
 }
+
+#[tokio::test]
+async fn an_object_that_the_store_unpacks_is_read_as_it_is_stored() {
+    let server = Server::start().await;
+    let store = server.open("s3://b", "anonymous=true");
+    let unpacked = (200, "etag: W/\"e\"", "unpacked");
+    let stored = (206, "etag: \"e\"|content-range: bytes 1-2/3", "gz");
+    let read = async {
+        let body = store.read(b"k", 1..3, &version(3)).await.unwrap();
+        body.bytes.try_collect::<Vec<_>>().await.unwrap().concat()
+    };
+    let (bytes, sent) = server
+        .expect(&[("GET", unpacked), ("GET", stored)], read)
+        .await;
+    assert_eq!(bytes, b"gz");
+    assert_eq!(
+        [0, 1].map(|at| sent[at].header("accept-encoding")),
+        ["", "gzip"]
+    );
+}
+
+#[tokio::test]
+async fn refusals_name_the_option_or_the_permission_on_tags() {
+    let server = Server::start().await;
+    let store = server.open("s3://b", "anonymous=true");
+    let hosts_only = (
+        403,
+        "",
+        "<Error><Code>SecondLevelDomainForbidden</Code></Error>",
+    );
+    let refused = server.expect(&[("GET", hosts_only)], store.probe()).await.0;
+    assert!(refused.unwrap_err().message.ends_with("path_style=false"));
+
+    let denied = (403, "", "<Error><Code>AccessDenied</Code></Error>");
+    let script = [
+        ("HEAD /b/t", OBJECT),
+        ("HEAD /b/u", MISSING),
+        ("PUT /b/u", denied),
+    ];
+    let old = version(3);
+    let rename = store
+        .writer()
+        .unwrap()
+        .rename(b"t", &old, b"u", &Precondition::Absent);
+    let refused = server.expect(&script, rename).await.0;
+    assert!(
+        refused
+            .unwrap_err()
+            .message
+            .ends_with("s3:PutObjectTagging")
+    );
+}
