@@ -1,6 +1,7 @@
 //! Requests about the objects of a bucket, repeated after transient failures.
 
 use super::{
+    generation,
     headers::{fingerprint, is_weak, modified_ns, text},
     protocol::{Adaptation, Route, failure},
     refusal::{Operation, Refusal},
@@ -209,6 +210,11 @@ impl Bucket {
         }
         for at in &listing.archived {
             self.archived.lock().note(&listing.page.objects[*at].key);
+        }
+        if self.versions.is_some() {
+            for (at, number) in &listing.generations {
+                generation::freeze(&mut listing.page.objects[*at].fingerprint, *number);
+            }
         }
         Ok(listing.finish())
     }

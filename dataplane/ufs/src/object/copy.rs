@@ -2,7 +2,7 @@
 
 use super::{
     change::{Change, CopyState, Expected, Purpose},
-    headers::fingerprint,
+    generation::version_like,
     properties::{Origin, named_encryption},
     send::Refused,
     store::ObjectStore,
@@ -98,7 +98,7 @@ impl ObjectStore {
         if !self.has(original) {
             return Err(unable("copy from another bucket"));
         }
-        if fingerprint(&original.head, version.size) != *version {
+        if version_like(version, &original.head, version.size) != *version {
             return Err(Error::new(
                 Code::Stale,
                 format!(

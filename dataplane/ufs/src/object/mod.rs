@@ -9,6 +9,7 @@ mod conditional;
 pub(crate) mod conditions;
 mod copy;
 mod folder;
+pub(crate) mod generation;
 pub(crate) mod headers;
 mod inheritance;
 mod list;

@@ -2,7 +2,8 @@
 
 use super::{
     bucket::Bucket,
-    headers::{content_range, fingerprint, is_weak, text},
+    generation::{self, version_like},
+    headers::{content_range, is_weak, text},
     refusal::Operation,
     request::Draft,
     versions::Version,
@@ -33,7 +34,10 @@ impl Bucket {
         self.counter.read();
         let route = self.route();
         // In a frozen mount the response is proof enough, and a refusal would cost a HEAD.
-        let condition = if self.versions.is_some() || self.rejects_conditions.load(Relaxed) {
+        let condition = if self.versions.is_some()
+            || generation::of(expected).is_some()
+            || self.rejects_conditions.load(Relaxed)
+        {
             ""
         } else {
             &expected.etag
@@ -81,7 +85,7 @@ impl Bucket {
                 return Err(failure);
             }
         };
-        let seen = fingerprint(headers, total.unwrap_or(expected.size));
+        let seen = version_like(expected, headers, total.unwrap_or(expected.size));
         if seen.etag.is_empty() != expected.etag.is_empty() {
             return Err(self.unexpected("read", key, "the store does not always send an etag"));
         }

@@ -4,6 +4,7 @@ use super::{
     bucket::{Bucket, MAX_ERROR_DOCUMENT},
     change::Change,
     checksum::{Chunks, checked_bytes, with_crc},
+    generation::version_like,
     refusal::Operation,
     request::Draft,
     xml::{self, change_document},
@@ -63,7 +64,13 @@ impl Bucket {
                 found => (None, Some(found?)),
             },
         };
-        if present.as_ref().map(|(object, _)| &object.fingerprint) == expected {
+        let holds = match (expected, &present) {
+            (Some(expected), Some((object, head))) => {
+                version_like(expected, head, object.fingerprint.size) == *expected
+            }
+            (expected, present) => expected.is_none() && present.is_none(),
+        };
+        if holds {
             return Ok(present.map(|(_, headers)| headers));
         }
         let text = format!("cannot write {}: it has changed", self.uri(key));

@@ -2,6 +2,7 @@
 
 use super::{
     bucket::{Bucket, MAX_LISTING},
+    generation::{self, version_like},
     protocol::Route,
     refusal::Operation,
     request::Draft,
@@ -11,6 +12,7 @@ use crate::{
     error::Result,
     http::{client::Body, encode::push_query},
     retry::{Attempts, Failure, Retry},
+    under_store::Object,
 };
 use bytes::Bytes;
 use forebay_types::{Code, Fingerprint};
@@ -105,7 +107,10 @@ pub(super) async fn head(
     let current = bucket
         .head(key)
         .await
-        .map(|(object, head)| (object.fingerprint, head, None));
+        .map(|(Object { fingerprint, .. }, head)| {
+            let like = expected.unwrap_or(&fingerprint);
+            (version_like(like, &head, fingerprint.size), head, None)
+        });
     let is_gone = |expected: &&Fingerprint| match &current {
         Ok((found, ..)) => found.etag != expected.etag,
         Err(error) => error.code == Code::NotFound,
@@ -135,6 +140,9 @@ pub(super) async fn head(
 }
 
 async fn find(bucket: &Bucket, key: &Bytes, expected: &Fingerprint) -> Result<Version, Failure> {
+    if let Some(generation) = generation::of(expected) {
+        return Ok(generation.to_owned());
+    }
     let (route, mut token) = (bucket.route(), None::<String>);
     for _ in 0..MAX_PAGES {
         let mut query = String::new();

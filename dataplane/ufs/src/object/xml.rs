@@ -43,6 +43,8 @@ pub(crate) struct Listing {
     pub(crate) prefix: String,
     /// The positions of archived objects.
     pub(crate) archived: Vec<usize>,
+    /// The positions of objects with their generations, which Google lists.
+    pub(crate) generations: Vec<(usize, u64)>,
 }
 
 impl Listing {

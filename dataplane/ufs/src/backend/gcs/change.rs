@@ -11,6 +11,7 @@ use crate::{
     http::endpoint::Endpoint,
     object::{
         change::{Change, Expected, MAX_KEY, NOT_TEXT, Purpose, TOO_LONG, WriteProtocol},
+        generation::GENERATION,
         properties::{Names, Properties},
         request::Draft,
     },
@@ -39,7 +40,6 @@ pub(super) static NAMES: Names = Names {
     max_metadata: 8 << 10,
     has_identifiers: false,
 };
-const GENERATION: HeaderName = HeaderName::from_static("x-goog-generation");
 const IF_GENERATION: HeaderName = HeaderName::from_static("x-goog-if-generation-match");
 const SOURCE_IF_GENERATION: HeaderName =
     HeaderName::from_static("x-goog-copy-source-if-generation-match");

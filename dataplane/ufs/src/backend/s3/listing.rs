@@ -61,6 +61,7 @@ enum Tag {
     Key,
     LastModified,
     Etag,
+    Generation,
     Size,
     StorageClass,
     CommonPrefixes,
@@ -82,6 +83,7 @@ impl Tag {
             b"Key" => Tag::Key,
             b"LastModified" => Tag::LastModified,
             b"ETag" => Tag::Etag,
+            b"Generation" => Tag::Generation,
             b"Size" => Tag::Size,
             b"StorageClass" => Tag::StorageClass,
             b"CommonPrefixes" => Tag::CommonPrefixes,
@@ -109,6 +111,7 @@ pub(crate) fn read(version: Version, document: &[u8]) -> Result<Listing, BadAnsw
         mtime_ns: 0,
     };
     let (mut object, mut archived) = (blank(), Vec::new());
+    let mut generations = Vec::new();
     let root = walk(document, Tag::of, |path, text| {
         match path {
             [Tag::Listing, Tag::Contents] => {
@@ -116,6 +119,10 @@ pub(crate) fn read(version: Version, document: &[u8]) -> Result<Listing, BadAnsw
             }
             [Tag::Listing, Tag::Contents, Tag::StorageClass] if is_archive(text.trim()) => {
                 archived.push(page.objects.len());
+            }
+            [Tag::Listing, Tag::Contents, Tag::Generation] => {
+                let generation = text.trim().parse().ok();
+                generations.extend(generation.map(|number| (page.objects.len(), number)));
             }
             [Tag::Listing, Tag::Contents, field] => set(&mut object, *field, text)?,
             [Tag::Listing, Tag::CommonPrefixes, Tag::Prefix] => {
@@ -156,6 +163,7 @@ pub(crate) fn read(version: Version, document: &[u8]) -> Result<Listing, BadAnsw
         marker: next_marker,
         may_be_encoded: false,
         archived,
+        generations,
     };
     if encoded {
         listing.decode_keys();
