@@ -10,6 +10,7 @@ use crate::{
     fill::{Access, FillHandle, Filler, OnStale, prefetch::MAX_PIECE},
     leases::{LeasedFile, Leases},
     metrics::Metrics,
+    model,
     source::{Reach, Sources, schedule::Urgency},
     upload::Uploads,
 };
@@ -28,8 +29,6 @@ use tokio_util::task::AbortOnDropHandle;
 /// Files with at most this many unverified bytes are verified during open; larger ones in the
 /// background.
 const VERIFY_AT_OPEN: u64 = 64 << 20;
-/// Reads up to this offset do not load a model.
-const HEADER: u64 = 2 << 20;
 const LOADED_POLL: Duration = Duration::from_millis(100);
 /// Pages verified per call in the background.
 const VERIFY_STEP: u32 = 64;
@@ -296,10 +295,19 @@ impl Engine {
         if !leased.file_ref.is_located() {
             return Ok(Ensured::NotCached);
         }
-        if let Some(file) = leased.file().filter(|_| range.end > HEADER) {
-            leased
-                .prefetch
-                .get_or_init(|| self.prefetch(file, &leased.file_ref, true));
+        if let Some(file) = leased.file().filter(|_| range.end > model::MIN_HEADER) {
+            let find = || self.tensors_of(file, &leased.file_ref);
+            let tensors = if model::has_signature(file) {
+                *leased.tensors.get_or_init(find).await
+            } else {
+                find().await
+            };
+            let is_model_read = tensors.is_some_and(|start| range.end > start);
+            if is_model_read || file.treatment().has_footer {
+                leased
+                    .prefetch
+                    .get_or_init(|| self.prefetch(file, &leased.file_ref, is_model_read));
+            }
         }
         // Who waits for all of a large file at once keeps it from the loss of its object, or is going to change it.
         if let Some(file) = leased.file().filter(|file| {

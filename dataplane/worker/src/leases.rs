@@ -33,6 +33,8 @@ pub(crate) struct LeasedFile {
     fill: OnceLock<FillHandle>,
     /// Ends when the file is closed.
     pub(crate) prefetch: OnceLock<Option<AbortOnDropHandle<()>>>,
+    /// Where the tensors start, if it is a model.
+    pub(crate) tensors: tokio::sync::OnceCell<Option<u64>>,
 }
 
 impl LeasedFile {
@@ -47,6 +49,7 @@ impl LeasedFile {
             lease,
             file_ref: Arc::new(file_ref),
             owner,
+            tensors: tokio::sync::OnceCell::new(),
             fill: fill.map(OnceLock::from).unwrap_or_default(),
             prefetch: prefetch.map(Some).map(OnceLock::from).unwrap_or_default(),
         }

@@ -72,6 +72,7 @@ mod leases;
 pub mod load;
 pub mod maintenance;
 pub mod metrics;
+mod model;
 pub mod registration;
 mod reload;
 mod replica;

@@ -176,12 +176,12 @@ impl Engine {
         self: &Arc<Self>,
         file: &CachedFile,
         file_ref: &FileRef,
-        is_past_header: bool,
+        is_model_read: bool,
     ) -> Option<AbortOnDropHandle<()>> {
         let (treatment, pages) = (file.treatment(), page_count(file.size()));
         let fits = || file.size() <= file.tier_size() / WHOLE_SHARE;
         let is_wanted = treatment.prefetch == Prefetch::Whole
-            || treatment.prefetch == Prefetch::AfterHeader && is_past_header
+            || is_model_read
             || self.is_worth_completing(file);
         let size = file.size();
         let whole = (is_wanted && fits()).then_some(0..size);

@@ -174,6 +174,34 @@ fn samples_and_headers_fetch_little() {
 }
 
 #[test]
+fn models_are_known_by_their_first_bytes() {
+    let world = World::new();
+    let safetensors = [&100_u64.to_le_bytes()[..], b"{\""].concat();
+    for (name, start) in [("m.gguf", &b"GGUF\x03"[..]), ("blob", &safetensors)] {
+        let mut content = start.to_vec();
+        content.resize(100 * MIB as usize, 0);
+        world.put_bytes(name, &content);
+    }
+    let _local = world.local("1GiB", &[]);
+    let mut trainer = Program::start(&world.mount_point());
+    trainer.run("gguf = open('m.gguf', 'rb'); gguf.read(4); gguf.seek(9 << 20); gguf.read(1)");
+    trainer.run("blob = open('blob', 'rb'); blob.read(8); blob.seek(50 << 20); blob.read(1)");
+    eventually("the blob is loaded", PATIENCE, || {
+        world.server.stats().bytes >= 102 * MIB
+    });
+    assert_eq!(
+        world.server.stats().bytes,
+        102 * MIB,
+        "the vocabulary loads no model"
+    );
+    trainer.run("gguf.seek(50 << 20); gguf.read(1)");
+    eventually("the model is loaded", PATIENCE, || {
+        world.server.stats().bytes == 200 * MIB
+    });
+    trainer.end();
+}
+
+#[test]
 fn a_file_beyond_the_cache_is_read_ahead() {
     let world = World::new();
     let content = world.put("corpus", 1, 256 * MIB);

@@ -107,7 +107,12 @@ impl Filler {
         Some(true)
     }
 
-    async fn read_cached(&self, file: &Arc<CachedFile>, range: Range<u64>) -> Option<Vec<u8>> {
+    /// `None`: the disk fails. The range must be cached.
+    pub(crate) async fn read_cached(
+        &self,
+        file: &Arc<CachedFile>,
+        range: Range<u64>,
+    ) -> Option<Vec<u8>> {
         let file = file.clone();
         let read = move || {
             let mut bytes = vec![0; (range.end - range.start) as usize];
