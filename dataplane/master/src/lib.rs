@@ -126,7 +126,7 @@ impl Master {
         async move {
             config::validate(&config)?;
             let unreachable = if config.peers.is_empty() && config.join.is_empty() {
-                Unreachable::Fail
+                Unreachable::fail_unless_resolved(config.data_dir.join(TABLES).exists())
             } else {
                 Unreachable::Tolerate
             };

@@ -13,7 +13,8 @@ use forebay_types::{
 };
 use forebay_ufs::{Meter, SecondariesInUse, UnderStore, commit_of, on_disk, sync_timeout};
 use forebay_ufs_spec::option_above;
-use futures::future::{join_all, try_join_all};
+use futures::future::join_all;
+use opening::{open_stores, timed_out};
 use parking_lot::Mutex;
 use probe::probe;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -23,7 +24,10 @@ use tokio::{
 };
 
 mod fixed;
+mod opening;
 mod probe;
+
+pub use opening::{Unreachable, open};
 
 /// Opens the under store of a mount; tests provide their own.
 pub type OpenUnderStore =
@@ -286,7 +290,8 @@ impl Mounts {
             .at(&spec.path)
             .is_some_and(|(_, old)| old.spec.same_store(&spec));
         let specs = std::slice::from_ref(&spec);
-        let opened = open_stores(specs, &self.open, Unreachable::Fail, !is_checked).await?;
+        let unreachable = Unreachable::fail_unless_resolved(spec.commit().is_some());
+        let opened = open_stores(specs, &self.open, unreachable, !is_checked).await?;
         for Opened { spec, store, .. } in opened {
             // After the probe: a mount that fails anyway must not end the time in which a rollback works.
             let fixed = self
@@ -500,92 +505,6 @@ fn configured(path: &str) -> Error {
     let text =
         format!("the mount at {path} is in the configuration of the masters: change it there");
     Error::new(Code::InvalidArgument, text)
-}
-
-/// What to do about an unreachable under store.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Unreachable {
-    Fail,
-    /// Log it, and retry when the store is needed.
-    Tolerate,
-}
-
-/// Opens and probes the under stores concurrently.
-pub async fn open(
-    specs: &[MountSpec],
-    open: &OpenUnderStore,
-    unreachable: Unreachable,
-) -> Result<Vec<Opened>> {
-    specs.iter().try_for_each(fixed::check)?;
-    open_stores(specs, open, unreachable, true).await
-}
-
-async fn open_stores(
-    specs: &[MountSpec],
-    open: &OpenUnderStore,
-    unreachable: Unreachable,
-    checks_locks: bool,
-) -> Result<Vec<Opened>> {
-    try_join_all(specs.iter().map(async |spec| {
-        let refuse = |error: forebay_ufs::Error| {
-            // Our own messages name a remedy, those of libraries and the system do not.
-            let advice = if error.source.is_some() {
-                advice(&error)
-            } else {
-                ""
-            };
-            let error = Error::from(error);
-            let text = format!(
-                "cannot mount {} at {}: {error}{advice}",
-                spec.uri, spec.path
-            );
-            Error::new(error.code, text)
-        };
-        let mut reachable = true;
-        let store = if spec.is_scratch() {
-            let invalid = |text| refuse(forebay_ufs::Error::new(Code::InvalidArgument, text));
-            spec.check_scratch().map_err(invalid)?;
-            None
-        } else {
-            let store = open(spec).map_err(refuse)?;
-            let probed = timeout(PROBE_TIMEOUT, probe(spec, &*store, checks_locks)).await;
-            match probed.unwrap_or_else(|_| Err(timed_out(PROBE_TIMEOUT))) {
-                Ok(()) => {}
-                Err(error) if unreachable == Unreachable::Tolerate && error.code.is_transient() => {
-                    let why = refuse(error);
-                    tracing::warn!(%why, "an under store is unreachable; retrying on demand");
-                    reachable = false;
-                }
-                Err(error) => return Err(refuse(error)),
-            }
-            Some(store)
-        };
-        Ok(Opened {
-            spec: spec.clone(),
-            store,
-            reachable,
-        })
-    }))
-    .await
-}
-
-fn timed_out(limit: Duration) -> forebay_ufs::Error {
-    let limit = limit.as_secs();
-    let text = format!("no answer within {limit} s: check the endpoint and the network");
-    forebay_ufs::Error::new(Code::Timeout, text)
-}
-
-fn advice(error: &forebay_ufs::Error) -> &'static str {
-    // How rustls describes an answer in plain HTTP.
-    if forebay_types::error::chain(error).contains("InvalidContentType") {
-        return ": the endpoint does not use TLS: write it with http://";
-    }
-    match error.code {
-        Code::PermissionDenied => ": check the credentials and what they may do",
-        Code::NotFound | Code::NotDirectory => ": check the name in the URI",
-        Code::InvalidArgument | Code::Unsupported => ": check the URI and the options",
-        _ => ": check the endpoint and the network",
-    }
 }
 
 /// Whether another store is mounted at the path.

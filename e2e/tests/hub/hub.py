@@ -45,7 +45,7 @@ class State:
         self.cdn_url = ""
         self.lock = threading.Lock()
         self.counters = dict.fromkeys(COUNTERS, 0)
-        self.signed_urls: dict[str, tuple[Path, str]] = {}
+        self.signed_urls: dict[str, tuple[Path, str, str | None]] = {}
         self.limited_until = 0.0
         self.cut_next = False
 
@@ -53,11 +53,11 @@ class State:
         with self.lock:
             self.counters[name] += amount
 
-    def sign(self, file: Path, etag: str) -> str:
+    def sign(self, file: Path, etag: str, only_range: str | None) -> str:
         expires = int(time.time()) + URL_LIFETIME_SECONDS
         # The escapes catch a client that re-encodes the URL.
         target = f"/blobs/{etag}?Expires={expires}&Signature={secrets.token_hex()}%2F~%3D"
-        self.signed_urls[target] = (file, etag)
+        self.signed_urls[target] = (file, etag, only_range)
         return self.cdn_url + target
 
     def take_cut(self) -> bool:
@@ -160,8 +160,10 @@ class Cdn(Handler):
         self.state.count("cdn")
         if "Authorization" in self.headers:
             self.state.count("leaked")
-        if signed := self.state.signed_urls.get(self.path):
-            self.send_file(*signed, may_cut=True)
+        signed = self.state.signed_urls.get(self.path)
+        # A URL that was requested with a range is valid only for that range.
+        if signed and signed[2] in (None, self.headers.get("Range")):
+            self.send_file(signed[0], signed[1], may_cut=True)
         else:
             self.state.count("expired")
             self.send_text("the signature is invalid or has expired", 403)
@@ -258,7 +260,7 @@ class Hub(Handler):
         entry = describe(tree, file)
         if lfs := entry.get("lfs"):
             self.reply_headers |= {"X-Linked-Etag": f'"{lfs["oid"]}"', "X-Linked-Size": lfs["size"]}
-            self.redirect(302, self.state.sign(file, entry["xetHash"]))
+            self.redirect(302, self.state.sign(file, entry["xetHash"], self.headers.get("Range")))
         elif redirected:
             self.send_file(file, entry["oid"])
         else:

@@ -8,7 +8,7 @@ use forebay_testkit::{
     s3::{Content, synthetic},
 };
 use forebay_types::Code;
-use forebay_ufs::UnderStore;
+use forebay_ufs::{Depth, UnderStore};
 use futures::TryStreamExt as _;
 use std::{fs, sync::Arc};
 
@@ -181,4 +181,59 @@ async fn no_bytes_come_from_a_forbidden_host_or_another_commit() {
             .code,
         Code::Stale
     );
+}
+
+#[tokio::test]
+async fn the_ranges_of_a_file_share_one_resolve_and_directories_one_listing() {
+    let scene = Scene::new();
+    let (weights, store) = (scene.push(REPOSITORY, 1).1, scene.store(&[]));
+    let version = store.stat(b"weights").await.unwrap().fingerprint;
+    let read = async |start: u64| {
+        let body = store.read(b"weights", start..start + 9, &version).await;
+        let bytes = body.unwrap().bytes.try_collect::<Vec<_>>().await.unwrap();
+        assert!(bytes.concat() == weights.bytes(start..start + 9).unwrap());
+    };
+    futures::future::join_all((0..10).map(|number| read(number << 20))).await;
+    assert_eq!((scene.count("resolves"), scene.count("expired")), (1, 0));
+
+    let before = scene.count("api");
+    for (prefix, names) in [("", 6), ("d e/", 1), ("none/", 0), ("", 6)] {
+        let pages = store.list(prefix.as_bytes(), Depth::Directory);
+        let pages: Vec<_> = pages.try_collect().await.unwrap();
+        let found = pages.iter().map(|it| it.objects.len() + it.prefixes.len());
+        assert_eq!(found.sum::<usize>(), names, "{prefix}");
+    }
+    store.stat(SMALL[4].as_bytes()).await.unwrap();
+    assert_eq!(
+        scene.count("api") - before,
+        3,
+        "seven entries, three in a page"
+    );
+}
+
+#[test]
+fn a_renewed_login_is_used_and_a_cached_commit_starts_without_the_hub() {
+    let scene = Scene::new();
+    let weights = scene.push(REPOSITORY, 1).1;
+    let Scene { world, hub } = scene;
+    let (saved, endpoint) = (world.dir.path().join("token"), hub.endpoint.clone());
+    let start = || {
+        let local = Forebay::new("local").unwrap().env("HF_ENDPOINT", &endpoint);
+        let local = local.env("HF_TOKEN_PATH", saved.to_str().unwrap());
+        world.start(local, "1GiB", &[], &["hf://org/model"])
+    };
+    let log_in = |token| {
+        hub.set(REPOSITORY, "private", token).unwrap();
+        fs::write(&saved, token).unwrap();
+    };
+    log_in("hf_old");
+    let local = start();
+    assert_eq!(fs::read_to_string(world.at("a")).unwrap(), "a");
+    log_in("hf_new");
+    assert_same(&world.at("weights"), &weights);
+    local.stop().unwrap();
+
+    drop(hub);
+    let _local = start();
+    assert_same(&world.at("weights"), &weights);
 }

@@ -5,21 +5,22 @@ pub use store::commit_of;
 use crate::{
     descriptor::Descriptor,
     environment::{self, variable},
-    error::{Error, Result},
+    error::Result,
     http::{endpoint, network::Network},
     location::Location,
     options::Options,
     under_store::UnderStore,
 };
-use forebay_types::{Code, Credentials, input, mount_option::COMMIT};
+use forebay_types::{Credentials, mount_option::COMMIT};
 use forebay_ufs_spec::hub::{STORE, TOKEN};
-use http::HeaderValue;
 use std::sync::Arc;
+use token::Token;
 
 mod answer;
 mod repository;
 mod session;
 mod store;
+mod token;
 
 pub(crate) static DESCRIPTOR: Descriptor = Descriptor { spec: &STORE, open };
 
@@ -34,49 +35,13 @@ fn open(
     let environment = credentials.is_none().then(environment::of_process);
     let variable = |name: &str| variable(environment.as_ref()?, name);
     let token = match credentials {
-        _ if options.boolean("anonymous") == Some(true) => None,
-        Some(given) => given.get(TOKEN.name).map(str::to_owned),
-        None => token_of_user(variable),
+        _ if options.boolean("anonymous") == Some(true) => Token::Fixed(None),
+        Some(given) => Token::fixed(given.get(TOKEN.name))?,
+        None => Token::of_user(variable)?,
     };
-    let authorization = token
-        .as_deref()
-        .map(str::trim)
-        .filter(|token| !token.is_empty())
-        .map(bearer)
-        .transpose()?;
     let url = options.text("endpoint").or_else(|| variable("HF_ENDPOINT"));
     let endpoint = endpoint::parse(url.as_deref().unwrap_or("https://huggingface.co"))?;
-    let session = session::Session::new(
-        &endpoint,
-        authorization,
-        Network::of(options, credentials, None)?,
-    )?;
+    let session =
+        session::Session::new(&endpoint, token, Network::of(options, credentials, None)?)?;
     Ok(Arc::new(store::HubStore::new(repository, session, options)))
-}
-
-/// That of the environment, or else of `hf auth login`.
-fn token_of_user(variable: impl Fn(&str) -> Option<String>) -> Option<String> {
-    let files = [
-        ("HF_TOKEN_PATH", ""),
-        ("HF_HOME", "/token"),
-        ("XDG_CACHE_HOME", "/huggingface/token"),
-        ("HOME", "/.cache/huggingface/token"),
-    ];
-    variable(TOKEN.name).or_else(|| {
-        let path = files
-            .iter()
-            .find_map(|(name, rest)| Some(variable(name)? + rest))?;
-        String::from_utf8(input::read(&path).ok()?).ok()
-    })
-}
-
-fn bearer(token: &str) -> Result<HeaderValue> {
-    let mut value = HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| {
-        Error::new(
-            Code::InvalidArgument,
-            "HF_TOKEN has control characters: copy the token again",
-        )
-    })?;
-    value.set_sensitive(true);
-    Ok(value)
 }

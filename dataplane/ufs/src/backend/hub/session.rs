@@ -1,6 +1,6 @@
 //! Sends requests to a hub: follows its redirects, keeps the token from other hosts, and obeys its rate limits.
 
-use super::answer;
+use super::{answer, token::Token};
 use crate::{
     error::{Error, Result},
     http::{
@@ -14,7 +14,7 @@ use crate::{
 use bytes::Bytes;
 use forebay_types::Code;
 use http::{
-    HeaderValue, Method, StatusCode,
+    Method, StatusCode,
     header::{ACCEPT_ENCODING, AUTHORIZATION, CONTENT_TYPE},
 };
 use parking_lot::Mutex;
@@ -32,9 +32,11 @@ pub(super) enum Request {
     Document,
     Form(Bytes),
     Part(Range<u64>),
+    /// Finds the URL of a file's bytes, and stops before another host. It has no range, for which the hub would sign that URL.
+    Location,
 }
 
-/// The response after all redirects.
+/// The last response, and the URL at which the redirects have ended.
 pub(super) struct Arrival {
     pub(super) url: Url,
     pub(super) response: Response,
@@ -46,7 +48,7 @@ pub(super) struct Arrival {
 
 pub(super) struct Session {
     hub: Url,
-    authorization: Option<HeaderValue>,
+    token: Token,
     network: Network,
     /// By origin.
     clients: Cache<String, Arc<Client>>,
@@ -69,16 +71,12 @@ pub(super) fn follow(from: &Url, to: &str) -> Result<Url> {
 }
 
 impl Session {
-    pub(super) fn new(
-        endpoint: &Endpoint,
-        authorization: Option<HeaderValue>,
-        network: Network,
-    ) -> Result<Session> {
+    pub(super) fn new(endpoint: &Endpoint, token: Token, network: Network) -> Result<Session> {
         let hub = Url::parse(&format!("{endpoint}{}", endpoint.base))
             .map_err(|error| Error::caused(Code::InvalidArgument, "invalid endpoint", error))?;
         Ok(Session {
             hub,
-            authorization,
+            token,
             network,
             clients: Cache::new(HOSTS),
             limits: Mutex::default(),
@@ -97,7 +95,7 @@ impl Session {
         patience: Duration,
     ) -> Result<Arrival, Failure> {
         let (limit, mut is_at_hub, mut hashes) = (
-            usize::from(matches!(request, Request::Part(_))),
+            usize::from(matches!(request, Request::Part(_) | Request::Location)),
             true,
             Vec::new(),
         );
@@ -135,6 +133,14 @@ impl Session {
                 });
             };
             url = follow(&url, next).map_err(Failure::permanent)?;
+            if matches!(request, Request::Location) && url.origin() != self.hub.origin() {
+                return Ok(Arrival {
+                    url,
+                    response,
+                    hashes,
+                    linked,
+                });
+            }
             // Only then is the connection used again.
             let _ = response.body.collect(MAX_REDIRECT_BYTES).await;
         }
@@ -184,15 +190,19 @@ impl Session {
         let mut draft = Draft::bucket(endpoint, url.query().unwrap_or_default().to_owned())
             .with_header(ACCEPT_ENCODING, "identity")?;
         url.path().clone_into(&mut draft.path);
-        draft.headers.extend(
-            self.authorization
-                .clone()
-                .filter(|_| is_at_hub)
-                .map(|token| (AUTHORIZATION, token)),
-        );
+        if is_at_hub {
+            let token = self.token.header()?;
+            draft
+                .headers
+                .extend(token.map(|token| (AUTHORIZATION, token)));
+        }
         match request {
             Request::Document => Ok(draft),
             Request::Part(range) => draft.part(range, ""),
+            Request::Location => {
+                draft.method = Method::HEAD;
+                Ok(draft)
+            }
             Request::Form(body) => {
                 draft.method = Method::POST;
                 draft

@@ -16,7 +16,7 @@ use crate::{
     object::{headers::content_range, xml::nanoseconds},
     options::Options,
     retry::{Attempts, Failure, RetryPolicy},
-    under_store::{Body, Depth, ListPage, Object, Requests, UnderStore},
+    under_store::{Body, Depth, KeyRange, ListPage, Object, PageQuery, Requests, UnderStore},
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -35,10 +35,15 @@ use tokio::sync::OnceCell;
 const MAX_DOCUMENT_BYTES: usize = 24 << 20;
 /// Pages of one listing; ten million files.
 const MAX_PAGES: usize = 10_000;
+/// Pages up to which a commit is listed at once. A larger one is listed directory by directory, as far as it is used.
+const WHOLE_PAGES: usize = 10;
 /// Files whose signed URLs are remembered.
 const REMEMBERED: usize = 1_024;
 /// How long a request waits for the end of a rate limit if its caller reports `Busy`, or repeats it.
 const PATIENCE: Duration = Duration::from_secs(4);
+
+/// The URL of a file's bytes, and the response that led there if it is still open.
+type Resolved = (Url, Option<Response>);
 
 pub(super) struct HubStore(Arc<Hub>);
 
@@ -49,6 +54,8 @@ struct Hub {
     counter: Counter,
     /// The hash and the time of the revision.
     commit: OnceCell<(String, i64)>,
+    /// All files of the commit in the order of their keys, if they fit in [`WHOLE_PAGES`].
+    files: OnceCell<Option<Vec<Object>>>,
     /// By the hash of their file. They spare the other ranges of a file the hub and its rate limit.
     signed_urls: Cache<String, Url>,
 }
@@ -61,6 +68,7 @@ impl HubStore {
             policy: RetryPolicy::new(options.number("retries"), options.number("retry_budget")),
             counter: Counter::default(),
             commit: OnceCell::new(),
+            files: OnceCell::new(),
             signed_urls: Cache::new(REMEMBERED),
         }))
     }
@@ -216,7 +224,50 @@ impl Hub {
         }
     }
 
+    /// All objects below `prefix`, if they fit in this number of pages.
+    async fn tree(&self, prefix: &[u8], pages: usize) -> Result<Option<Vec<Object>>> {
+        let mut objects = Vec::new();
+        let mut url = None;
+        for _ in 0..pages {
+            let listed = self.list(prefix, Depth::Recursive, url).await;
+            let (page, next) = listed.map_err(Error::into_unavailable)?;
+            objects.extend(page.objects);
+            if next.is_none() {
+                objects.sort_by(|a, b| a.key.cmp(&b.key));
+                return Ok(Some(objects));
+            }
+            url = next;
+        }
+        Ok(None)
+    }
+
+    /// A listing from the files of the whole commit, which never change. `None`: there are too many.
+    async fn known(&self, prefix: &Bytes, depth: Depth) -> Result<Option<ListPage>> {
+        let files = self.files.get_or_try_init(|| self.tree(b"", WHOLE_PAGES));
+        let Some(files) = files.await? else {
+            return Ok(None);
+        };
+        let query = PageQuery {
+            prefix: prefix.clone(),
+            depth,
+            after: Bytes::new(),
+            limit: u32::MAX,
+        };
+        let from_prefix = &files[files.partition_point(|it| it.key < *prefix)..];
+        let below = from_prefix
+            .iter()
+            .take_while(|it| it.key.starts_with(prefix));
+        let KeyRange {
+            objects, prefixes, ..
+        } = KeyRange::of_sorted(&query, below.cloned());
+        Ok(Some(ListPage { objects, prefixes }))
+    }
+
     async fn find(&self, key: &[u8], patience: Duration) -> Result<Option<Object>> {
+        if let Some(Some(files)) = self.files.get() {
+            let found = files.binary_search_by(|it| it.key[..].cmp(key));
+            return Ok(found.ok().map(|at| files[at].clone()));
+        }
         let (commit, mtime_ns) = self.commit(patience).await?;
         let form = Request::Form(format!("paths={}", encode(&self.repository.path(key))).into());
         self.counter.stat();
@@ -245,6 +296,43 @@ impl Hub {
         self.session.url(&self.repository.download(commit, key))
     }
 
+    /// Requests the file at its URL in the hub. Fails unless it has the expected version.
+    async fn resolve_file(
+        &self,
+        key: &[u8],
+        request: &Request,
+        expected: &Fingerprint,
+    ) -> Result<Resolved, Failure> {
+        let url = self.download_url(key).await.map_err(Failure::permanent)?;
+        let Arrival {
+            url,
+            response,
+            hashes,
+            linked,
+        } = self.session.send(url, request, PATIENCE).await?;
+        let status = response.head.status;
+        if !status.is_success() && !status.is_redirection() {
+            return Err(self.refused(key, &response.head));
+        }
+        if hashes.contains(&expected.etag) {
+            return Ok((url, Some(response)));
+        }
+        // The mount has another commit than the reader, or a mirror names no hash. The question may need this connection.
+        drop(response);
+        let is_other = linked
+            .iter()
+            .any(|other| other.len() == expected.etag.len())
+            || {
+                let found = self.find(key, PATIENCE).await.map_err(Failure::permanent)?;
+                found.is_none_or(|found| found.fingerprint != *expected)
+            };
+        if is_other {
+            let error = self.error(Code::Stale, key, "the commit has another version");
+            return Err(Failure::permanent(error));
+        }
+        Ok((url, None))
+    }
+
     /// A successful response for a range of this version.
     async fn download(
         &self,
@@ -252,43 +340,40 @@ impl Hub {
         range: &Range<u64>,
         expected: &Fingerprint,
     ) -> Result<Response, Failure> {
-        let (request, hash) = (Request::Part(range.clone()), &expected.etag);
+        let request = Request::Part(range.clone());
+        let fetch = async |url| {
+            let response = self.session.send(url, &request, PATIENCE).await?.response;
+            if response.head.status.is_success() {
+                return Ok(response);
+            }
+            Err(self.refused(key, &response.head))
+        };
+        if *range == (0..expected.size) {
+            return match self.resolve_file(key, &request, expected).await? {
+                (_, Some(response)) => Ok(response),
+                (url, None) => fetch(url).await,
+            };
+        }
+        let hash = &expected.etag;
         if let Some(url) = self.signed_urls.get(hash) {
-            match self.session.send(url, &request, PATIENCE).await {
-                Ok(Arrival { response, .. }) if response.head.status.is_success() => {
-                    return Ok(response);
-                }
-                // It has expired, or its host is gone.
-                _ => drop(self.signed_urls.remove(hash)),
+            match fetch(url.clone()).await {
+                Ok(response) => return Ok(response),
+                // It has expired, or its host is gone. Another range may have replaced it already.
+                Err(_) => drop(self.signed_urls.remove_if(hash, |known| *known == url)),
             }
         }
-        let url = self.download_url(key).await.map_err(Failure::permanent)?;
-        let mut arrival = self.session.send(url, &request, PATIENCE).await?;
-        if arrival.response.head.status.is_success() && !arrival.hashes.contains(hash) {
-            // The mount has another commit than the reader, or a mirror names no hash. The question may need this connection.
-            drop(arrival.response);
-            if arrival.linked.iter().any(|other| other.len() == hash.len())
-                || self
-                    .find(key, PATIENCE)
-                    .await
-                    .map_err(Failure::permanent)?
-                    .is_none_or(|found| found.fingerprint != *expected)
-            {
-                return Err(Failure::permanent(self.error(
-                    Code::Stale,
-                    key,
-                    "the commit has another version",
-                )));
-            }
-            arrival = self.session.send(arrival.url, &request, PATIENCE).await?;
-        }
-        if !arrival.response.head.status.is_success() {
-            return Err(self.refused(key, &arrival.response.head));
-        }
-        if *range != (0..expected.size) {
-            self.signed_urls.insert(hash.clone(), arrival.url);
-        }
-        Ok(arrival.response)
+        let locate = async {
+            Ok(self
+                .resolve_file(key, &Request::Location, expected)
+                .await?
+                .0)
+        };
+        fetch(
+            self.signed_urls
+                .get_or_insert_async::<_, Failure>(hash, locate)
+                .await?,
+        )
+        .await
     }
 }
 
@@ -351,6 +436,11 @@ impl UnderStore for HubStore {
                 if pages > 0 && url.is_none() {
                     return Ok(None);
                 }
+                if pages == 0
+                    && let Some(page) = hub.known(&prefix, depth).await?
+                {
+                    return Ok(Some((page, (1, None))));
+                }
                 if pages == MAX_PAGES {
                     return Err(hub.error(
                         Code::TooLarge,
@@ -368,6 +458,19 @@ impl UnderStore for HubStore {
         .boxed()
     }
 
+    async fn tree(&self, prefix: &[u8], pages: usize) -> Result<Option<Vec<Object>>> {
+        match self
+            .0
+            .known(&Bytes::copy_from_slice(prefix), Depth::Recursive)
+            .await?
+        {
+            Some(page) => {
+                Ok(Some(page.objects).filter(|all| all.len() <= pages * PageQuery::FULL as usize))
+            }
+            None => self.0.tree(prefix, pages).await,
+        }
+    }
+
     async fn stat(&self, key: &[u8]) -> Result<Object> {
         self.0
             .find(key, Duration::MAX)
@@ -383,7 +486,9 @@ impl UnderStore for HubStore {
     async fn probe(&self) -> Result<()> {
         self.0.commit(PATIENCE).await?;
         self.0.require_access().await?;
-        if !self.0.repository.prefix.is_empty() && !self.has_directory(b"").await? {
+        if !self.0.repository.prefix.is_empty()
+            && self.0.list(b"", Depth::Directory, None).await?.0.is_empty()
+        {
             return Err(self.0.error(
                 Code::NotFound,
                 b"",
