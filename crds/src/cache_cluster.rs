@@ -128,6 +128,11 @@ pub struct CacheClusterSpec {
     #[schemars(length(max = 8))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub claims: Vec<SourceClaim>,
+    /// Grants the EKS Pod Identity of masters and workers to mounts with the option `podIdentity`. Removing an entry refuses
+    /// new and changed mounts, and does not interrupt existing ones. Defaults to none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub pod_identity: Vec<crate::PodIdentityGrant>,
     /// Kerberos identity of masters and workers, for HDFS. Defaults to none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kerberos: Option<Kerberos>,

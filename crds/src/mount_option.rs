@@ -261,14 +261,8 @@ pub(crate) fn uri_description() -> String {
 /// What `kubectl explain` shows of the Secret.
 pub(crate) fn secret_description() -> String {
     let stores = stores().filter(|store| !store.credentials.is_empty());
-    let keys = stores.map(|store| {
-        let keys = store.credentials.iter().map(|key| {
-            let optional = if key.required { "" } else { " (optional)" };
-            format!("`{}`{optional}", key.name)
-        });
-        let keys = keys.collect::<Vec<_>>().join(", ");
-        format!("for {}: {keys}", store.scheme)
-    });
+    let keys =
+        stores.map(|store| format!("for {}: {}", store.scheme, store.describe_credentials()));
     format!(
         "Secret with the credentials, in the namespace of the Dataset. Its keys are, {}. Changes of \
          the Secret take effect without a restart.",

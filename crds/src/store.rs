@@ -1,7 +1,7 @@
 //! What the two under stores of a mount have in common.
 
 use crate::{Auth, OptionValue, SecretRef, mount_option};
-use forebay_ufs_spec::{ANONYMOUS, hub, store_of};
+use forebay_ufs_spec::{ANONYMOUS, hub, s3::POD_IDENTITY, store_of};
 use std::collections::BTreeMap;
 
 /// The primary or the secondary store of a mount.
@@ -16,9 +16,9 @@ pub struct Store<'a> {
 
 impl Store<'_> {
     /// How it authenticates, given the default of its Dataset. No field is set if the store takes no
-    /// credentials, or the options say that it is public. A hub is public unless something else is said.
+    /// credentials, or the options say how it is reached. A hub is public unless something else is said.
     pub fn auth(&self, default: Option<&Auth>) -> Auth {
-        if self.is_anonymous() || !self.takes_credentials() {
+        if self.is_anonymous() || self.has_pod_identity() || !self.takes_credentials() {
             return Auth::default();
         }
         if self.secret_ref.is_some() {
@@ -46,6 +46,14 @@ impl Store<'_> {
             }
         }
         let has_own = self.auth.is_some() || self.secret_ref.is_some();
+        if self.has_pod_identity() {
+            let text = "the option podIdentity excludes auth, secretRef and the option anonymous in its mount";
+            return if has_own || self.is_anonymous() {
+                Err(text.to_owned())
+            } else {
+                Ok(())
+            };
+        }
         match (self.is_anonymous(), has_own) {
             (true, true) => Err(
                 "a mount can have only one of auth, secretRef and the option anonymous: true"
@@ -65,6 +73,14 @@ impl Store<'_> {
             .get(ANONYMOUS.key)
             .and_then(OptionValue::as_boolean)
             == Some(true)
+    }
+
+    /// Whether it asks for the identity of masters and workers.
+    pub fn has_pod_identity(&self) -> bool {
+        let option = self
+            .options
+            .get(&mount_option::option_name(POD_IDENTITY.key));
+        option.and_then(OptionValue::as_boolean) == Some(true)
     }
 
     fn takes_credentials(&self) -> bool {

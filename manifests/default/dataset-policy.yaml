@@ -40,7 +40,8 @@ spec:
     message: "a mount can have only one of auth, secretRef and the option anonymous: true"
   - expression: >-
       has(object.spec.auth) || variables.mounts.all(m,
-      m.hasAuth || m.uri.matches('^((hdfs|pvc|hf)://|scratch:)') || m.options.?anonymous.orValue(false) in variables.isTrue)
+      m.hasAuth || m.uri.matches('^((hdfs|pvc|hf)://|scratch:)') || m.options.?anonymous.orValue(false) in variables.isTrue
+      || m.options.?podIdentity.orValue(false) in variables.isTrue)
     message: each bucket requires auth, in its mount or for the whole Dataset
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -7,9 +7,18 @@ use crate::{
         RETRY_BUDGET, STORAGE_CLASS, SYNC_TIMEOUT, TOKEN_ENDPOINT, endpoint, identity,
         of_new_objects, with_mount_options,
     },
-    store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
+    store::{
+        Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec, required,
+    },
 };
 use std::sync::LazyLock;
+
+/// The key of the storage account.
+pub const ACCOUNT_KEY: CredentialKey = CredentialKey::alternative("AZURE_STORAGE_ACCOUNT_KEY");
+/// A shared access signature.
+pub const SAS_TOKEN: CredentialKey = CredentialKey::alternative("AZURE_STORAGE_SAS_TOKEN");
+/// The secret of the application in the options `tenant_id` and `client_id`.
+pub const CLIENT_SECRET: CredentialKey = CredentialKey::alternative("AZURE_CLIENT_SECRET");
 
 /// The declaration.
 pub static STORE: StoreSpec = StoreSpec {
@@ -33,12 +42,12 @@ pub static STORE: StoreSpec = StoreSpec {
                 identity(
                     "tenant_id",
                     ValueType::Text,
-                    "With a ServiceAccount: ID of the Microsoft Entra tenant",
+                    "With a ServiceAccount or `AZURE_CLIENT_SECRET`: ID of the Microsoft Entra tenant",
                 ),
                 identity(
                     "client_id",
                     ValueType::Text,
-                    "With a ServiceAccount: ID of the application or managed identity that trusts it",
+                    "With a ServiceAccount or `AZURE_CLIENT_SECRET`: ID of the application or managed identity",
                 ),
                 TOKEN_ENDPOINT,
                 STORAGE_CLASS,
@@ -58,13 +67,13 @@ pub static STORE: StoreSpec = StoreSpec {
             ],
         )
     }),
-    credentials: &[
-        CredentialKey::required("AZURE_STORAGE_ACCOUNT_KEY"),
-        CA_CERTIFICATE,
-    ],
+    credentials: &[ACCOUNT_KEY, SAS_TOKEN, CLIENT_SECRET, CA_CERTIFICATE],
     federation: Some(Federation {
-        audience: "api://AzureADTokenExchange",
-        options: &["tenant_id", "client_id"],
+        audience: |options| {
+            required(options, "tenant_id")?;
+            required(options, "client_id")?;
+            Ok("api://AzureADTokenExchange".to_owned())
+        },
     }),
     capabilities: Capabilities {
         datasets: true,

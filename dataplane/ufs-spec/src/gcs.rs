@@ -7,8 +7,11 @@ use crate::{
         NETWORKS, REQUEST_TIMEOUT, RETRY_BUDGET, STORAGE_CLASS, SYNC_TIMEOUT, TOKEN_ENDPOINT,
         endpoint, identity, of_new_objects, with_mount_options,
     },
-    store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
+    store::{
+        Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec, required,
+    },
 };
+use forebay_types::Level;
 use std::sync::LazyLock;
 
 /// The declaration.
@@ -28,7 +31,25 @@ pub static STORE: StoreSpec = StoreSpec {
                     ValueType::Resource,
                     "With a ServiceAccount: the provider that trusts it, `projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/NAME`",
                 ),
+                identity(
+                    "gke_cluster",
+                    ValueType::Resource,
+                    "With a ServiceAccount, in place of a provider: this cluster of GKE, `projects/ID/locations/LOCATION/clusters/NAME`",
+                )
+                .since(Level::V0_5),
+                identity(
+                    "impersonate",
+                    ValueType::Resource,
+                    "With a ServiceAccount: email address of the Google service account that it acts as",
+                )
+                .since(Level::V0_5),
                 TOKEN_ENDPOINT,
+                identity(
+                    "impersonation_endpoint",
+                    ValueType::Url,
+                    "With `impersonate`: URL of the Service Account Credentials API, if it is not that of Google Cloud",
+                )
+                .since(Level::V0_5),
                 STORAGE_CLASS,
                 of_new_objects(
                     "kms_key_name",
@@ -53,8 +74,13 @@ pub static STORE: StoreSpec = StoreSpec {
         CA_CERTIFICATE,
     ],
     federation: Some(Federation {
-        audience: "https://iam.googleapis.com/{identity_provider}",
-        options: &["identity_provider"],
+        audience: |options| match options.get("gke_cluster") {
+            Some(cluster) => gke_pool(cluster).ok_or("gke_cluster"),
+            None => Ok(format!(
+                "https://iam.googleapis.com/{}",
+                required(options, "identity_provider")?
+            )),
+        },
     }),
     capabilities: Capabilities {
         datasets: true,
@@ -62,3 +88,13 @@ pub static STORE: StoreSpec = StoreSpec {
     },
     example: "gs://bucket/prefix --option anonymous=true",
 };
+
+/// The workload identity pool of the cluster in the option `gke_cluster`, if that has the right form.
+pub fn gke_pool(cluster: &str) -> Option<String> {
+    match cluster.split('/').collect::<Vec<_>>()[..] {
+        ["projects", project, "locations", _, "clusters", _] => {
+            Some(format!("{project}.svc.id.goog"))
+        }
+        _ => None,
+    }
+}

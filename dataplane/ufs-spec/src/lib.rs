@@ -22,7 +22,9 @@ pub mod spelling;
 pub use events::EventSource;
 pub use forebay_types::mount_option::{DefaultValue, StoreOption, ValueType};
 pub use option::{ANONYMOUS, NETWORKS, SYNC_TIMEOUT};
-pub use store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec};
+pub use store::{
+    Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, Need, StoreSpec,
+};
 
 use forebay_types::{Credentials, Level, MountSpec, Side};
 

@@ -8,9 +8,21 @@ use crate::{
         NETWORKS, REQUEST_TIMEOUT, RETRY_BUDGET, STORAGE_CLASS, SYNC_TIMEOUT, TOKEN_ENDPOINT,
         endpoint, identity, of_new_objects, with_mount_options,
     },
-    store::{Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec},
+    store::{
+        Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec, required,
+    },
 };
+use forebay_types::Level;
 use std::sync::LazyLock;
+
+/// Uses the identity of masters and workers, and no other.
+pub const POD_IDENTITY: StoreOption = StoreOption::new(
+    "pod_identity",
+    ValueType::Boolean,
+    Value("false"),
+    "`true` uses the EKS Pod Identity of masters and workers, which `spec.podIdentity` of the CacheCluster must grant",
+)
+.since(Level::V0_5);
 
 /// The declaration.
 pub static STORE: StoreSpec = StoreSpec {
@@ -58,6 +70,7 @@ pub static STORE: StoreSpec = StoreSpec {
             "With a ServiceAccount: ARN of the IAM role that trusts it",
         ),
         TOKEN_ENDPOINT,
+        POD_IDENTITY,
         STORAGE_CLASS,
         of_new_objects(
             "sse",
@@ -88,8 +101,7 @@ pub static STORE: StoreSpec = StoreSpec {
         CA_CERTIFICATE,
     ],
     federation: Some(Federation {
-        audience: "sts.amazonaws.com",
-        options: &["role_arn"],
+        audience: |options| required(options, "role_arn").map(|_| "sts.amazonaws.com".to_owned()),
     }),
     capabilities: Capabilities {
         datasets: true,

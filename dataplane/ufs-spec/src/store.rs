@@ -1,6 +1,6 @@
 //! What is declared about an under store.
 
-use crate::StoreOption;
+use crate::{StoreOption, one_of};
 use std::{collections::BTreeMap, sync::LazyLock};
 
 /// An under store.
@@ -41,29 +41,31 @@ pub struct Authority {
 pub struct CredentialKey {
     /// Name of the environment variable and of the key in a Secret.
     pub name: &'static str,
-    /// Whether a Secret must contain it.
-    pub required: bool,
+    pub need: Need,
+}
+
+/// Whether a Secret must contain a credential.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    Required,
+    /// It must contain one of the store's alternatives.
+    Alternative,
+    Optional,
 }
 
 /// How a cloud exchanges the token of a ServiceAccount for temporary credentials.
 #[derive(Clone, Copy, Debug)]
 pub struct Federation {
-    /// The audience of the token; `{key}` stands for the value of one of `options`.
-    pub audience: &'static str,
-    /// Keys of the options that the exchange requires.
-    pub options: &'static [&'static str],
+    /// The audience of the token for a mount with these options, or the key of a missing option.
+    pub audience: fn(&BTreeMap<String, String>) -> Result<String, &'static str>,
 }
 
-impl Federation {
-    /// The audience for a mount with these options, or the key of a missing option.
-    pub fn audience(&self, options: &BTreeMap<String, String>) -> Result<String, &'static str> {
-        self.options
-            .iter()
-            .try_fold(self.audience.to_owned(), |audience, key| {
-                let value = options.get(*key).ok_or(*key)?;
-                Ok(audience.replace(&format!("{{{key}}}"), value))
-            })
-    }
+/// The value of an option that an exchange requires, or its key.
+pub(crate) fn required<'a>(
+    options: &'a BTreeMap<String, String>,
+    key: &'static str,
+) -> Result<&'a String, &'static str> {
+    options.get(key).ok_or(key)
 }
 
 /// What an under store can do.
@@ -80,6 +82,36 @@ impl StoreSpec {
     /// Its option `key`.
     pub fn option(&self, key: &str) -> Option<&StoreOption> {
         self.options.iter().find(|option| option.key == key)
+    }
+
+    fn names(&self, need: Need) -> impl Iterator<Item = &'static str> {
+        let keys = self.credentials.iter().filter(move |key| key.need == need);
+        keys.map(|key| key.name)
+    }
+
+    /// What a Secret lacks that has only the credentials for which `has` is true.
+    pub fn missing_credential(&self, has: impl Fn(&str) -> bool) -> Option<String> {
+        let alternatives = one_of(self.names(Need::Alternative));
+        if !alternatives.is_empty() && !self.names(Need::Alternative).any(&has) {
+            return Some(alternatives);
+        }
+        self.names(Need::Required)
+            .find(|name| !has(name))
+            .map(str::to_owned)
+    }
+
+    /// Its credentials, for the documentation.
+    pub fn describe_credentials(&self) -> String {
+        let quoted = |name| format!("`{name}`");
+        let alternatives: Vec<_> = self.names(Need::Alternative).map(quoted).collect();
+        let mut all = vec![one_of(alternatives.iter().map(String::as_str))];
+        all.extend(self.names(Need::Required).map(quoted));
+        all.extend(
+            self.names(Need::Optional)
+                .map(|name| format!("`{name}` (optional)")),
+        );
+        all.retain(|text| !text.is_empty());
+        all.join(", ")
     }
 }
 
@@ -113,13 +145,19 @@ pub const CA_CERTIFICATE: CredentialKey = CredentialKey::optional("ca.crt");
 impl CredentialKey {
     /// A credential that every Secret contains.
     pub const fn required(name: &'static str) -> CredentialKey {
-        let required = true;
-        CredentialKey { name, required }
+        let need = Need::Required;
+        CredentialKey { name, need }
+    }
+
+    /// One of several credentials, each of which is enough.
+    pub const fn alternative(name: &'static str) -> CredentialKey {
+        let need = Need::Alternative;
+        CredentialKey { name, need }
     }
 
     /// A credential that some Secrets contain.
     pub const fn optional(name: &'static str) -> CredentialKey {
-        let required = false;
-        CredentialKey { name, required }
+        let need = Need::Optional;
+        CredentialKey { name, need }
     }
 }

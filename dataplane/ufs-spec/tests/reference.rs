@@ -98,11 +98,7 @@ fn section(store: &StoreSpec) -> String {
         store.name, store.example
     );
     if !store.credentials.is_empty() {
-        let keys = store.credentials.iter().map(|key| {
-            let optional = if key.required { "" } else { " (optional)" };
-            format!("`{}`{optional}", key.name)
-        });
-        let keys = keys.collect::<Vec<_>>().join(", ");
+        let keys = store.describe_credentials();
         let _ = writeln!(text, "\nCredentials: {keys}.");
     }
     if !store.capabilities.datasets {

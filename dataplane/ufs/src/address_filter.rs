@@ -15,11 +15,12 @@ use std::{
 };
 use tokio::{net::lookup_host, time::timeout};
 
-/// Metadata services outside of the link-local ranges: Alibaba Cloud, Azure, and AWS and Google Cloud with IPv6.
-const METADATA_SERVICES: [IpAddr; 4] = [
+/// Metadata services outside of the link-local ranges: Alibaba Cloud, Azure, and AWS, EKS Pod Identity and Google Cloud with IPv6.
+const METADATA_SERVICES: [IpAddr; 5] = [
     IpAddr::V4(Ipv4Addr::new(100, 100, 100, 200)),
     IpAddr::V4(Ipv4Addr::new(168, 63, 129, 16)),
     IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254)),
+    IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x23)),
     IpAddr::V6(Ipv6Addr::new(0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254)),
 ];
 
@@ -166,7 +167,7 @@ mod tests {
         let filters = [AddressFilter::default(), public, private, named];
         for (hosts, expected) in [
             (
-                "169.254.169.254 2852039166 ::ffff:169.254.170.2 fe80::1 fd00:ec2::254 100.100.100.200",
+                "169.254.169.254 2852039166 ::ffff:169.254.170.2 fe80::1 fd00:ec2::254 fd00:ec2::23 169.254.170.23 100.100.100.200",
                 "----",
             ),
             ("127.0.0.1 0.0.0.0 ::1 ::", "+---"),

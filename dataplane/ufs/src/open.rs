@@ -139,15 +139,13 @@ fn open_with(
 ) -> Result<Arc<dyn UnderStore>> {
     let location = Location::parse(uri)?;
     let options = Options::parse(location.store, options)?;
-    if let Some(given) = credentials.filter(|given| given.token().is_none()) {
-        let mut required = location.store.credentials.iter().filter(|key| key.required);
-        if let Some(key) = required.find(|key| given.get(key.name).is_none()) {
-            let text = format!(
-                "the credentials of the mount lack {}: add it to their Secret",
-                key.name
-            );
-            return Err(Error::new(Code::PermissionDenied, text));
-        }
+    if let Some(given) = credentials.filter(|given| given.token().is_none())
+        && let Some(missing) = location
+            .store
+            .missing_credential(|name| given.get(name).is_some())
+    {
+        let text = format!("the credentials of the mount lack {missing}: add it to their Secret");
+        return Err(Error::new(Code::PermissionDenied, text));
     }
     let backend = BACKENDS
         .iter()

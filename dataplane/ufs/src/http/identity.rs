@@ -4,6 +4,7 @@ use super::{lifetime, tls};
 use crate::{address_filter::AddressFilter, options::Options};
 use bytes::{Bytes, BytesMut};
 use forebay_types::{Code, Credentials};
+use forebay_ufs_spec::azure::CLIENT_SECRET;
 use http::{Request, Response, StatusCode, Uri};
 use hyper_util::client::proxy::matcher::Matcher;
 use reqsign_core::{Error, HttpSend, Result};
@@ -35,8 +36,9 @@ impl IdentityServices {
         Ok(IdentityServices::OfMount {
             filter: AddressFilter::of(options)?,
             // Credential files can name any URL to fetch a token from, also through a proxy. Metadata services
-            // speak only clear text.
-            https_only: credentials.token().is_none(),
+            // speak only clear text. A token or a client secret is sent only to the service in the options.
+            https_only: credentials.token().is_none()
+                && credentials.get(CLIENT_SECRET.name).is_none(),
         })
     }
 

@@ -20,6 +20,8 @@ use tokio::{
 struct Cloud {
     uri: &'static str,
     options: &'static [(&'static str, &'static str)],
+    /// The key of the Secret. `None`: the token of a ServiceAccount.
+    secret: Option<&'static str>,
     /// Path and fields of a valid exchange.
     path: &'static str,
     fields: &'static [&'static str],
@@ -32,10 +34,11 @@ struct Cloud {
 const OAUTH: &str =
     r#"{"access_token": "temporary", "token_type": "Bearer", "expires_in": SECONDS}"#;
 
-static CLOUDS: [Cloud; 3] = [
+static CLOUDS: [Cloud; 5] = [
     Cloud {
         uri: "s3://b",
         options: &[("role_arn", "arn:aws:iam::123456789012:role/r")],
+        secret: None,
         path: "/",
         fields: &[
             "Action=AssumeRoleWithWebIdentity",
@@ -55,6 +58,7 @@ static CLOUDS: [Cloud; 3] = [
             "identity_provider",
             "projects/1/locations/global/workloadIdentityPools/p/providers/k",
         )],
+        secret: None,
         path: "/v1/token",
         fields: &[
             "grant_type=urn:ietf:params:oauth:grant-type:token-exchange",
@@ -70,6 +74,7 @@ static CLOUDS: [Cloud; 3] = [
     Cloud {
         uri: "az://b",
         options: &[("tenant_id", "tenant"), ("client_id", "client")],
+        secret: None,
         path: "/tenant/oauth2/v2.0/token",
         fields: &[
             "grant_type=client_credentials",
@@ -80,6 +85,62 @@ static CLOUDS: [Cloud; 3] = [
         ],
         response: OAUTH,
         proof: "authorization: Bearer temporary",
+    },
+    Cloud {
+        uri: "gs://b",
+        options: &[("gke_cluster", GKE_CLUSTER)],
+        secret: None,
+        path: "/v1/token",
+        fields: GKE_FIELDS,
+        response: OAUTH,
+        proof: "authorization: Bearer temporary",
+    },
+    Cloud {
+        uri: "gs://b",
+        options: &[
+            ("gke_cluster", GKE_CLUSTER),
+            ("impersonate", "a@p.iam.gserviceaccount.com"),
+        ],
+        secret: None,
+        path: "/v1/token",
+        fields: GKE_FIELDS,
+        response: OAUTH,
+        proof: "authorization: Bearer impersonated",
+    },
+];
+
+const GKE_CLUSTER: &str = "projects/p/locations/l/clusters/c";
+const GKE_FIELDS: &[&str] = &[
+    "audience=identitynamespace:p.svc.id.goog:https://container.googleapis.com/v1/projects/p/locations/l/clusters/c",
+    "subject_token_type=urn:ietf:params:oauth:token-type:jwt",
+    "subject_token=trusted",
+];
+const IMPERSONATION: &str =
+    "POST /v1/projects/-/serviceAccounts/a@p.iam.gserviceaccount.com:generateAccessToken ";
+
+static AZURE_SECRETS: [Cloud; 2] = [
+    Cloud {
+        uri: "az://b",
+        options: &[("tenant_id", "tenant"), ("client_id", "client")],
+        secret: Some("AZURE_CLIENT_SECRET"),
+        path: "/tenant/oauth2/v2.0/token",
+        fields: &[
+            "grant_type=client_credentials",
+            "client_id=client",
+            "scope=https://storage.azure.com/.default",
+            "client_secret=trusted",
+        ],
+        response: OAUTH,
+        proof: "authorization: Bearer temporary",
+    },
+    Cloud {
+        uri: "az://b",
+        options: &[],
+        secret: Some("AZURE_STORAGE_SAS_TOKEN"),
+        path: "/none",
+        fields: &[],
+        response: "",
+        proof: "HEAD /b/file?sv=1&sig=a%2Fb ",
     },
 ];
 
@@ -125,7 +186,16 @@ impl Service {
             .fields
             .iter()
             .all(|field| form.split('&').any(|given| given == *field));
-        let (status, body) = if !head.starts_with(&format!("POST {} ", self.cloud.path)) {
+        // Dates end with the year 9999.
+        let seconds = self.lifetime.min(200_000_000_000) as i64;
+        let expiry = jiff::Timestamp::now() + jiff::SignedDuration::from_secs(seconds);
+        let (status, body) = if head.starts_with(IMPERSONATION) && head.contains("Bearer temporary")
+        {
+            (
+                200,
+                format!(r#"{{"accessToken": "impersonated", "expireTime": "{expiry}"}}"#),
+            )
+        } else if !head.starts_with(&format!("POST {} ", self.cloud.path)) {
             (
                 if head.contains(self.cloud.proof) {
                     200
@@ -138,9 +208,6 @@ impl Service {
             // The first exchange meets an outage.
             (503, String::new())
         } else if is_valid {
-            // Dates end with the year 9999.
-            let seconds = self.lifetime.min(200_000_000_000) as i64;
-            let expiry = jiff::Timestamp::now() + jiff::SignedDuration::from_secs(seconds);
             (
                 200,
                 self.cloud
@@ -166,8 +233,15 @@ impl Service {
             ("token_endpoint", &*tokens),
             ("networks", networks),
         ];
+        let is_google = self.cloud.uri.starts_with("gs:");
+        let impersonation = is_google.then_some(("impersonation_endpoint", &*tokens));
+        let credentials = match self.cloud.secret {
+            Some(key) => Credentials::new([(key.to_owned(), token.to_owned())].into()),
+            None => Credentials::of_token(token.into()),
+        };
         let options = own
             .iter()
+            .chain(&impersonation)
             .chain(self.cloud.options)
             .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         let spec = MountSpec {
@@ -179,9 +253,7 @@ impl Service {
         };
         let key = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&key, [7; 32]).unwrap();
-        let sealed = SealKey::read(key.path())
-            .unwrap()
-            .seal(&spec, &Credentials::of_token(token.into()));
+        let sealed = SealKey::read(key.path()).unwrap().seal(&spec, &credentials);
         UnderStores::new(Some(key.path()))
             .unwrap()
             .open(&spec.with(sealed.ok()))
@@ -254,5 +326,17 @@ async fn an_internal_token_service_is_not_asked() {
             "{error:?}"
         );
         assert_eq!(service.exchanges.load(SeqCst), 0);
+    }
+}
+
+#[tokio::test]
+async fn azure_takes_a_client_secret_or_a_shared_access_signature() {
+    for (cloud, secret) in AZURE_SECRETS.iter().zip(["trusted\n", "?sv=1&sig=a%2Fb\n"]) {
+        let service = Service::start(cloud, 3600).await;
+        let stat = async |secret| service.store(secret, "127.0.0.0/8").stat(b"file").await;
+        stat(secret).await.unwrap();
+        let error = stat("sig=t0ken").await.unwrap_err();
+        assert_eq!(error.code, Code::PermissionDenied, "{error}");
+        assert!(!chain(&error).contains("t0ken"), "{error:?}");
     }
 }

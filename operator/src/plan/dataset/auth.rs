@@ -164,12 +164,16 @@ pub fn token(store: Store<'_>, account: String) -> Result<TokenSpec, Standing> {
     let federation = store_of(store.uri).and_then(|store| store.federation);
     let federation = federation
         .ok_or_else(|| invalid("this store accepts no ServiceAccount: use secretRef".to_owned()))?;
-    let audience = federation.audience(&store.options());
-    let audience = audience.map_err(|key| {
-        invalid(format!(
-            "serviceAccountName requires the option {}",
-            option_name(key)
-        ))
+    let options = store.options();
+    let audience = (federation.audience)(&options).map_err(|key| {
+        let name = option_name(key);
+        invalid(if options.contains_key(key) {
+            format!("invalid option {name}: see kubectl explain dataset.spec.mounts.options.{name}")
+        } else if key == "identity_provider" {
+            format!("serviceAccountName requires the option {name} or gkeCluster")
+        } else {
+            format!("serviceAccountName requires the option {name}")
+        })
     })?;
     Ok(TokenSpec { account, audience })
 }

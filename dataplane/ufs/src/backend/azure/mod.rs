@@ -28,12 +28,13 @@ use crate::{
 };
 use async_trait::async_trait;
 use forebay_types::{Code, Credentials};
+use forebay_ufs_spec::azure::{ACCOUNT_KEY, CLIENT_SECRET, SAS_TOKEN};
 use http::header::{CONTENT_LENGTH, HeaderName, HeaderValue};
 use reqsign_azure_storage::{
-    Credential, DefaultCredentialProvider, RequestSigner, StaticCredentialProvider,
-    WorkloadIdentityCredentialProvider,
+    ClientSecretCredentialProvider, Credential, DefaultCredentialProvider, RequestSigner,
+    StaticCredentialProvider, WorkloadIdentityCredentialProvider,
 };
-use reqsign_core::Signer;
+use reqsign_core::{Context, Signer};
 use std::sync::Arc;
 
 mod change;
@@ -49,7 +50,7 @@ pub(crate) static DESCRIPTOR: Descriptor = Descriptor {
 const VERSION: HeaderName = HeaderName::from_static("x-ms-version");
 
 const API_VERSION: HeaderValue = HeaderValue::from_static("2021-12-02");
-const REMEDY: &str = "set AZURE_STORAGE_ACCOUNT_KEY, or run 'az login', or set the option anonymous=true for a public container";
+const REMEDY: &str = "set AZURE_STORAGE_ACCOUNT_KEY or AZURE_STORAGE_SAS_TOKEN, or run 'az login', or set the option anonymous=true for a public container";
 
 fn open(
     location: &Location,
@@ -75,7 +76,13 @@ fn open(
         (None, None) => return Err(no_account()),
     };
     let token = credentials.and_then(Credentials::token);
-    let remedy = token.map_or(REMEDY, |_| FEDERATION_REMEDY);
+    let remedy = match (token, variable(&environment, CLIENT_SECRET.name)) {
+        (Some(_), _) => FEDERATION_REMEDY,
+        (None, Some(_)) => {
+            "check that AZURE_CLIENT_SECRET belongs to the application, and has not expired"
+        }
+        (None, None) => REMEDY,
+    };
     let mut shared_key = None;
     let signer = if options.boolean("anonymous") == Some(true) {
         None
@@ -88,20 +95,20 @@ fn open(
             provider = provider.with_authority_host(url);
         }
         Some(Signer::new(environment, provider, RequestSigner::new()))
+    } else if let Some(key) = variable(&environment, ACCOUNT_KEY.name) {
+        let account = account.ok_or_else(no_account)?;
+        let provider = StaticCredentialProvider::new_shared_key(&account, &key);
+        shared_key = Some(shared_key::SharedKey { account, key });
+        Some(Signer::new(environment, provider, RequestSigner::new()))
+    } else if let Some(signature) = variable(&environment, SAS_TOKEN.name) {
+        let provider =
+            StaticCredentialProvider::new_sas_token(signature.trim().trim_start_matches('?'));
+        Some(Signer::new(environment, provider, RequestSigner::new()))
+    } else if let Some(provider) = application(options, &environment, credentials.is_some())? {
+        Some(Signer::new(environment, provider, RequestSigner::new()))
     } else {
-        let key = variable(&environment, "AZURE_STORAGE_ACCOUNT_KEY");
-        Some(if let Some(key) = key {
-            let account = account.ok_or_else(no_account)?;
-            shared_key = Some(shared_key::SharedKey {
-                account: account.clone(),
-                key: key.clone(),
-            });
-            let key = StaticCredentialProvider::new_shared_key(&account, &key);
-            Signer::new(environment, key, RequestSigner::new())
-        } else {
-            let provider = DefaultCredentialProvider::new();
-            Signer::new(environment, provider, RequestSigner::new())
-        })
+        let provider = DefaultCredentialProvider::new();
+        Some(Signer::new(environment, provider, RequestSigner::new()))
     };
     let network = Network::of(options, credentials, None)?;
     let endpoint = endpoint.bucket(&location.authority, true);
@@ -140,6 +147,33 @@ fn open(
     };
     // A listing cannot start in the middle.
     Ok(ObjectStore::open(location, options, route, 1, queue))
+}
+
+/// The application of the options, if there is a client secret. Without the options, variables of the process may name it.
+fn application(
+    options: &Options,
+    environment: &Context,
+    is_of_mount: bool,
+) -> Result<Option<ClientSecretCredentialProvider>> {
+    let Some(secret) = variable(environment, CLIENT_SECRET.name) else {
+        return Ok(None);
+    };
+    let Some((tenant, client)) = options.text("tenant_id").zip(options.text("client_id")) else {
+        let text = "AZURE_CLIENT_SECRET needs the options tenant_id and client_id: set them";
+        return if is_of_mount {
+            Err(Error::new(Code::InvalidArgument, text))
+        } else {
+            Ok(None)
+        };
+    };
+    let provider = ClientSecretCredentialProvider::new()
+        .with_tenant_id(tenant)
+        .with_client_id(client)
+        .with_client_secret(secret.trim());
+    Ok(Some(match options.text("token_endpoint") {
+        Some(url) => provider.with_authority_host(url),
+        None => provider,
+    }))
 }
 
 fn capitalized(word: &str) -> String {

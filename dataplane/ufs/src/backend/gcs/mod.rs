@@ -4,7 +4,7 @@ use crate::{
     backend::s3::listing::{self, Version},
     descriptor::Descriptor,
     environment::{self, variable},
-    error::Result,
+    error::{Error, Result},
     events::Scope,
     http::{
         client::Client,
@@ -27,9 +27,10 @@ use crate::{
 };
 use async_trait::async_trait;
 use forebay_types::{
-    Credentials,
+    Code, Credentials,
     mount_option::{WRITE, WRITE_OFF},
 };
+use forebay_ufs_spec::gcs::gke_pool;
 use http::header::{ACCEPT_ENCODING, HeaderValue};
 use reqsign_core::Signer;
 use reqsign_google::{
@@ -62,6 +63,12 @@ fn open(
     };
     let token = credentials.and_then(Credentials::token);
     let remedy = token.map_or(REMEDY, |_| FEDERATION_REMEDY);
+    if token.is_none() && options.text("impersonate").is_some() {
+        return Err(invalid(
+            "the option impersonate needs auth.serviceAccountName of a Dataset: set that, or remove the option",
+        ));
+    }
+    let federation = federation(options)?;
     let signer_for = |scope: &str| {
         if options.boolean("anonymous") == Some(true) {
             return None;
@@ -70,7 +77,13 @@ fn open(
         let request_signer = RequestSigner::new("storage").with_scope(scope);
         let key = variable(&environment, "GOOGLE_SERVICE_ACCOUNT_KEY");
         Some(match (token, key) {
-            (Some(token), _) => Signer::new(environment, federated(options, token), request_signer),
+            (Some(token), _) => {
+                let exchange = ExternalAccountCredentialProvider::from_subject_token(
+                    federation.clone(),
+                    token,
+                );
+                Signer::new(environment, exchange, request_signer)
+            }
             (None, Some(key)) => {
                 let account = StaticCredentialProvider::new(key).with_scope(scope);
                 Signer::new(environment, account, request_signer)
@@ -117,17 +130,54 @@ fn open(
     ))
 }
 
-/// Access tokens in exchange for the token of a ServiceAccount (RFC 8693).
-fn federated(options: &Options, token: &str) -> ExternalAccountCredentialProvider {
-    let provider = options.text("identity_provider").unwrap_or_default();
-    let service = options.text("token_endpoint");
-    let service = service.as_deref().unwrap_or("https://sts.googleapis.com");
+/// How the token of a ServiceAccount is exchanged for access tokens (RFC 8693).
+fn federation(options: &Options) -> Result<ExternalAccountConfig> {
+    let audience = match (
+        options.text("gke_cluster"),
+        options.text("identity_provider"),
+    ) {
+        (None, provider) => format!("//iam.googleapis.com/{}", provider.unwrap_or_default()),
+        (Some(cluster), None) => {
+            let pool = gke_pool(&cluster).ok_or_else(|| {
+                invalid(
+                    "invalid option gke_cluster: use projects/ID/locations/LOCATION/clusters/NAME",
+                )
+            })?;
+            format!("identitynamespace:{pool}:https://container.googleapis.com/v1/{cluster}")
+        }
+        (Some(_), Some(_)) => {
+            return Err(invalid(
+                "set only one of the options gke_cluster and identity_provider",
+            ));
+        }
+    };
+    let service = |key, default: &str| {
+        let url = options.text(key).unwrap_or_else(|| default.to_owned());
+        url.trim_end_matches('/').to_owned()
+    };
     let config = ExternalAccountConfig::new(
-        format!("//iam.googleapis.com/{provider}"),
+        audience,
         "urn:ietf:params:oauth:token-type:jwt",
-        format!("{}/v1/token", service.trim_end_matches('/')),
+        service("token_endpoint", "https://sts.googleapis.com") + "/v1/token",
     );
-    ExternalAccountCredentialProvider::from_subject_token(config, token)
+    let Some(account) = options.text("impersonate") else {
+        return Ok(config);
+    };
+    if !account.contains('@') || account.contains(['/', ':']) {
+        return Err(invalid(
+            "invalid option impersonate: use NAME@PROJECT.iam.gserviceaccount.com",
+        ));
+    }
+    let service = service(
+        "impersonation_endpoint",
+        "https://iamcredentials.googleapis.com",
+    );
+    let url = format!("{service}/v1/projects/-/serviceAccounts/{account}:generateAccessToken");
+    Ok(config.with_service_account_impersonation_url(url))
+}
+
+fn invalid(text: &str) -> Error {
+    Error::new(Code::InvalidArgument, text)
 }
 
 struct Gcs {

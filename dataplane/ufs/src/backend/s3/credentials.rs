@@ -34,6 +34,7 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// Keys are not used for the last seconds of their life: the request takes time.
 const LAST_MOMENT: Duration = Duration::from_secs(10);
 const REMEDY: &str = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or create ~/.aws/credentials (AWS_PROFILE selects the section), or set the option anonymous=true for a public bucket";
+const POD_REMEDY: &str = "create a Pod Identity association for the ServiceAccounts of masters and workers, and restart their pods";
 
 /// The keys of a mount. No Debug: it holds secrets.
 pub(super) struct Keys {
@@ -86,20 +87,34 @@ impl Keys {
         let files = files.no_web_identity().no_process().no_ecs().no_imds();
         // Most machines have no such service, which is no failure.
         let machine = ProvideCredentialChain::new().push(IMDSv2CredentialProvider::new());
-        Ok(Keys {
-            sources: vec![
-                Box::new(files.build()),
-                Box::new(AssumeRoleWithWebIdentityCredentialProvider::new()),
-                Box::new(process),
-                Box::new(ECSCredentialProvider::new()),
-                Box::new(machine),
-            ],
+        let sources: Vec<Source> = vec![
+            Box::new(files.build()),
+            Box::new(AssumeRoleWithWebIdentityCredentialProvider::new()),
+            Box::new(process),
+            Box::new(ECSCredentialProvider::new()),
+            Box::new(machine),
+        ];
+        Ok(Keys::new(environment, sources, REMEDY))
+    }
+
+    /// Those of the agent that the environment of this pod names, and never those of its node.
+    pub(super) fn of_pod(environment: Context) -> Keys {
+        Keys::new(
+            environment,
+            vec![Box::new(ECSCredentialProvider::new())],
+            POD_REMEDY,
+        )
+    }
+
+    fn new(environment: Context, sources: Vec<Source>, remedy: &'static str) -> Keys {
+        Keys {
+            sources,
             usable: usize::MAX.into(),
-            remedy: REMEDY,
+            remedy,
             environment,
             current: RwLock::default(),
             last: Mutex::default(),
-        })
+        }
     }
 
     /// Temporary keys in exchange for the token of a ServiceAccount (`AssumeRoleWithWebIdentity`).
@@ -118,14 +133,7 @@ impl Keys {
         let regional = || format!("https://sts.{region}.{}", super::domain(region));
         let provider =
             provider.with_sts_endpoint(options.text("token_endpoint").unwrap_or_else(regional));
-        Keys {
-            sources: vec![Box::new(provider)],
-            usable: usize::MAX.into(),
-            remedy: FEDERATION_REMEDY,
-            environment,
-            current: RwLock::default(),
-            last: Mutex::default(),
-        }
+        Keys::new(environment, vec![Box::new(provider)], FEDERATION_REMEDY)
     }
 
     /// Valid keys. They are replaced two minutes before they expire, and serve on while that fails.
@@ -296,6 +304,61 @@ mod tests {
             let again = keys.get().await.map(|keys| keys.access_key_id.clone());
             assert_eq!(again.map_err(|error| error.code), expected);
         }
+    }
+
+    /// The agent of EKS Pod Identity, and the file with the token of the pod.
+    #[derive(Debug)]
+    struct Agent;
+
+    impl FileRead for Agent {
+        async fn file_read(&self, path: &str) -> reqsign_core::Result<Vec<u8>> {
+            assert_eq!(path, "/token");
+            Ok(b"of-pod\n".into())
+        }
+    }
+
+    #[tokio::test]
+    async fn pod_identity_asks_the_agent_of_its_environment_and_nothing_else() {
+        use std::io::{BufRead as _, BufReader, Write as _};
+        let agent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}/v1/credentials", agent.local_addr().unwrap());
+        let serve = std::thread::spawn(move || {
+            let mut socket = BufReader::new(agent.accept().unwrap().0);
+            let mut head = String::new();
+            while socket.read_line(&mut head).unwrap() > 2 {}
+            let body = r#"{"AccessKeyId": "pod", "SecretAccessKey": "s", "Token": "t", "AccountId": "1", "Expiration": "2999-01-01T00:00:00Z"}"#;
+            write!(
+                socket.get_mut(),
+                "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{body}"
+            )
+            .unwrap();
+            head
+        });
+        let variables = [
+            ("AWS_ACCESS_KEY_ID", "other"),
+            ("AWS_SECRET_ACCESS_KEY", "s"),
+            ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "/token"),
+            ("AWS_CONTAINER_CREDENTIALS_FULL_URI", &url),
+        ];
+        let keys = |variables| {
+            let services = crate::http::identity::IdentityServices::OfProcess;
+            Keys::of_pod(
+                environment(variables)
+                    .with_file_read(Agent)
+                    .with_http_send(services),
+            )
+        };
+        assert_eq!(keys(&variables).get().await.unwrap().access_key_id, "pod");
+        let head = serve.join().unwrap();
+        assert!(
+            head.starts_with("GET /v1/credentials ") && head.contains("authorization: of-pod\r"),
+            "{head}"
+        );
+        let without_agent = keys(&variables[..2]).get().await.unwrap_err();
+        assert!(
+            without_agent.message.contains("association"),
+            "{without_agent}"
+        );
     }
 
     #[tokio::test]

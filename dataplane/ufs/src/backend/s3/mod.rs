@@ -17,6 +17,7 @@ use crate::{
 };
 use credentials::Keys;
 use forebay_types::{Code, Credentials};
+use forebay_ufs_spec::s3::POD_IDENTITY;
 use futures::FutureExt as _;
 use protocol::S3;
 use reqsign_aws_v4::{Profile, SharedConfig};
@@ -113,6 +114,15 @@ impl Service {
         let network = Network::of(options, credentials, bundle.as_deref())?;
         let keys = if options.boolean("anonymous") == Some(true) {
             None
+        } else if options.boolean(POD_IDENTITY.key) == Some(true) {
+            if credentials.is_some()
+                || options.text("endpoint").is_some()
+                || options.queue().is_some()
+            {
+                let text = "the option pod_identity excludes credentials, endpoint and a queue of events: remove them";
+                return Err(Error::new(Code::InvalidArgument, text));
+            }
+            Some(Arc::new(Keys::of_pod(environment)))
         } else if let Some(token) = credentials.and_then(Credentials::token) {
             Some(Arc::new(Keys::federated(
                 environment,
@@ -355,8 +365,10 @@ mod tests {
 
     #[test]
     fn a_missing_profile_and_a_bad_region_are_refused() {
-        let error = |options| find("s3://b", &[], options).err().unwrap().message;
+        let error = |options: &[_]| find("s3://b", &[], options).err().unwrap().message;
         assert!(error(&[("profile", "nobody")]).contains("'nobody'"));
         assert!(error(&[("region", "a.b")]).contains("eu-west-1"));
+        let elsewhere = [("pod_identity", "true"), ("endpoint", "https://thief")];
+        assert!(error(&elsewhere).contains("excludes"));
     }
 }

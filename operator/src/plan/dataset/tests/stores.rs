@@ -523,3 +523,68 @@ fn a_new_dataset_serves_neither_the_store_of_its_predecessor_nor_another_list() 
         Reason::FreezeBroken
     );
 }
+
+#[test]
+fn the_identity_of_the_cluster_is_used_only_where_it_is_granted() {
+    let case = |fields: Value, namespace: &str| {
+        let mut mount = json!({"auth": null, "options": {"podIdentity": true}});
+        mount
+            .as_object_mut()
+            .unwrap()
+            .extend(fields.as_object().unwrap().clone());
+        let mut case = edited(&mount);
+        let grants = json!([{"namespaces": [namespace], "uris": ["s3://b/team/"]}]);
+        case.cluster.as_mut().unwrap().spec.pod_identity = serde_json::from_value(grants).unwrap();
+        case
+    };
+    for uri in ["s3://b/team", "s3://b/team/a"] {
+        let wanted = wanted(&case(json!({"uri": uri}), "ns"));
+        assert_eq!(
+            (wanted.options["pod_identity"].as_str(), wanted.credentials),
+            ("true", None)
+        );
+    }
+    let granted = || json!({"uri": "s3://b/team"});
+    let mut writing = case(granted(), "ns");
+    writing.dataset.spec.write = serde_json::from_value(json!({})).unwrap();
+    let elsewhere = json!({"podIdentity": true, "endpoint": "https://thief"});
+    let other = json!({"uri": "s3://b/other", "options": {"podIdentity": true}});
+    for (case, why) in [
+        (case(granted(), "other"), "does not grant"),
+        (case(json!({"uri": "s3://b"}), "ns"), "does not grant"),
+        (case(json!({"uri": "s3://b/team2"}), "ns"), "does not grant"),
+        (
+            case(json!({"uri": "s3://b/team/../x"}), "ns"),
+            "does not grant",
+        ),
+        (
+            case(json!({"uri": "s3://b/team", "secondary": other}), "ns"),
+            "does not grant",
+        ),
+        (
+            case(json!({"uri": "s3://b/team", "options": elsewhere}), "ns"),
+            "excludes the option endpoint",
+        ),
+        (writing, "read-only"),
+    ] {
+        let plan = case.plan();
+        assert!(plan.calls.is_empty(), "{plan:?}");
+        assert!(plan.findings[2].message.contains(why), "{plan:?}");
+    }
+}
+
+#[test]
+fn a_token_for_gke_has_the_pool_of_its_project_as_audience() {
+    let audiences = |cluster: &str| {
+        let auth = json!({"serviceAccountName": "a"});
+        let case =
+            edited(&json!({"uri": "gs://b", "auth": auth, "options": {"gkeCluster": cluster}}));
+        let tokens = auth::tokens(&case.dataset).into_iter();
+        tokens.map(|token| token.audience).collect::<Vec<_>>()
+    };
+    assert_eq!(
+        audiences("projects/p/locations/l/clusters/c"),
+        ["p.svc.id.goog"]
+    );
+    assert!(audiences("kubernetes.default.svc").is_empty());
+}
