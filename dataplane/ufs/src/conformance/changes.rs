@@ -1,6 +1,11 @@
 //! The checks of a [`StoreWriter`].
 
-use super::{Pieces, listed, pattern, read};
+use super::{
+    Pieces,
+    listing::listed,
+    reading::{pattern, read_all},
+    verdict::{fails, require, same},
+};
 use crate::{
     Content, CopySource, Deletion, Leftovers, NewObject, PartContent, PropertiesFrom,
     directory::rename_directory,
@@ -9,246 +14,198 @@ use crate::{
     under_store::{Depth, UnderStore},
     writer::{Limits, PART_SIZE, Precondition, StoreWriter},
 };
+use Precondition::{Absent, Version};
 use bytes::Bytes;
-use forebay_types::{Code, Fingerprint, object::Receipt};
+use forebay_types::{Code, Fingerprint};
 
-/// Runs the checks of changes, if `store` can be changed.
-pub async fn writes(store: &dyn UnderStore) {
-    if let Some(writer) = store.writer() {
-        writing(store, writer).await;
-        many_new_objects(store, writer).await;
-        uploads(store, writer).await;
-        large_parts(store, writer).await;
-        copies(store, writer).await;
-        renames(store, writer).await;
-        directories_are_renamed(store, writer).await;
-        directories(store, writer).await;
-    }
+/// Stores an object, and returns its version.
+pub(super) async fn put(
+    writer: &dyn StoreWriter,
+    key: &str,
+    content: impl Into<Bytes>,
+    condition: Precondition,
+) -> Result<Fingerprint> {
+    let object = NewObject::new(key.as_bytes(), content.into(), &condition);
+    Ok(writer.put(object).await?.content)
+}
+
+/// Fails unless a change was refused because the object is another one.
+fn refused<T>(change: Result<T>) -> Result<()> {
+    fails(
+        change,
+        Code::Stale,
+        "a change is refused if its condition does not hold",
+    )
+}
+
+/// Fails unless an object has this version, also in listings, and this content.
+pub(super) async fn written(
+    store: &dyn UnderStore,
+    key: &str,
+    version: &Fingerprint,
+    content: impl AsRef<[u8]>,
+) -> Result<()> {
+    let object = store.stat(key.as_bytes()).await?;
+    same(
+        &object.fingerprint,
+        version,
+        &format!("'{key}' has the version that was written"),
+    )?;
+    let (listed, _) = listed(store, "written/", Depth::Recursive).await?;
+    require(
+        listed.contains(&object),
+        &format!("'{key}' is listed right after it was written"),
+    )?;
+    require(
+        read_all(store, &object).await? == content.as_ref(),
+        &format!("'{key}' has the bytes that were written"),
+    )
 }
 
 /// A store that limits the number of parts takes parts that are read while they are sent.
-async fn large_parts(store: &dyn UnderStore, writer: &dyn StoreWriter) {
+pub(super) async fn large_parts(store: &dyn UnderStore, writer: &dyn StoreWriter) -> Result<()> {
     if writer.capabilities().limits == Limits::NONE {
-        return;
+        return Ok(());
     }
-    let too_long = writer
-        .check_key(&[b'k'; 1025])
-        .expect_err("no service takes it");
-    assert_eq!(too_long.code, Code::NameTooLong);
-    let stored = async {
-        let upload = writer
-            .create_upload(b"large-parts", PropertiesFrom::Replaced)
-            .await?;
-        let part = writer
-            .upload_part(&upload, 1, PartContent::Sent(Content::Large(&Pieces)))
-            .await?;
-        let version = writer
-            .complete_upload(&upload, &[part], Some(&Precondition::Absent))
-            .await?
-            .version;
-        let bytes = crate::same_bytes::read_part(store, b"large-parts", &version, 0).await?;
-        writer
-            .delete(b"large-parts", Deletion::Only(&version))
-            .await
-            .map(|()| bytes)
-    };
-    let bytes = stored.await.expect("a large part is stored");
-    assert!(bytes == [0, 1, 2].map(|byte| vec![byte; 3 << 20]).concat());
+    fails(
+        writer.check_key(&[b'k'; 1025]),
+        Code::NameTooLong,
+        "a key of 1,025 bytes is refused",
+    )?;
+    let key = b"large-parts";
+    let upload = writer.create_upload(key, PropertiesFrom::Replaced).await?;
+    let content = PartContent::Sent(Content::Large(&Pieces));
+    let parts = [writer.upload_part(&upload, 1, content).await?];
+    let version = writer
+        .complete_upload(&upload, &parts, Some(&Absent))
+        .await?
+        .version;
+    let bytes = crate::same_bytes::read_part(store, key, &version, 0).await?;
+    writer.delete(key, Deletion::Only(&version)).await?;
+    let sent = [0, 1, 2].map(|byte| vec![byte; 3 << 20]).concat();
+    require(
+        bytes == sent,
+        "a streamed part has the bytes that were sent",
+    )
 }
 
-/// The result of a change that must succeed.
-fn made<T>(change: Result<T>) -> T {
-    change.unwrap_or_else(|error| panic!("a change fails: {error}"))
-}
-
-/// The version that an upload or a copy has made.
-fn stored(change: Result<Receipt>) -> Fingerprint {
-    made(change).content
-}
-
-/// Panics unless a change was refused because the object is another one.
-fn refused<T: std::fmt::Debug>(change: Result<T>) {
-    let error = change.expect_err("the condition is not met");
-    assert_eq!(error.code(), Code::Stale, "{error}");
-}
-
-/// The whole object, which must have this fingerprint in listings, too.
-async fn written(store: &dyn UnderStore, key: &str, fingerprint: &Fingerprint) -> Bytes {
-    let object = store.stat(key.as_bytes()).await.expect("it was written");
-    assert_eq!(object.fingerprint, *fingerprint, "{key}");
-    let (listed, _) = listed(store, "written/", Depth::Recursive).await;
-    assert!(listed.contains(&object), "{key} is listed like that");
-    match fingerprint.size {
-        0 => Bytes::new(),
-        size => read(store, &object, 0..size).await,
-    }
-}
-
-async fn writing(store: &dyn UnderStore, writer: &dyn StoreWriter) {
+pub(super) async fn writing(store: &dyn UnderStore, writer: &dyn StoreWriter) -> Result<()> {
     let key = "written/späce and %25+&=?#";
-    let put = async |content: &'static str, condition| {
-        let content = Bytes::from_static(content.as_bytes());
-        writer
-            .put(NewObject::new(key.as_bytes(), content, &condition))
-            .await
-    };
-    let first = stored(put("first", Precondition::Absent).await);
-    assert_eq!(written(store, key, &first).await, "first");
-    refused(put("other", Precondition::Absent).await);
-    let second = stored(put("", Precondition::Version(first.clone())).await);
-    assert_eq!(written(store, key, &second).await, "");
-    refused(put("other", Precondition::Version(first.clone())).await);
-    refused(writer.delete(key.as_bytes(), Deletion::Only(&first)).await);
-    assert_eq!(written(store, key, &second).await, "");
+    let first = put(writer, key, "first", Absent).await?;
+    written(store, key, &first, "first").await?;
+    refused(put(writer, key, "other", Absent).await)?;
+    let second = put(writer, key, "", Version(first.clone())).await?;
+    written(store, key, &second, "").await?;
+    refused(put(writer, key, "other", Version(first.clone())).await)?;
+    refused(writer.delete(key.as_bytes(), Deletion::Only(&first)).await)?;
+    written(store, key, &second, "").await?;
     for _ in 0..2 {
-        made(writer.delete(key.as_bytes(), Deletion::Only(&second)).await);
+        writer
+            .delete(key.as_bytes(), Deletion::Only(&second))
+            .await?;
     }
-    let gone = store
-        .stat(key.as_bytes())
-        .await
-        .expect_err("it was deleted");
-    assert_eq!(gone.code(), Code::NotFound, "{gone}");
-    refused(put("other", Precondition::Version(second)).await);
+    fails(
+        store.stat(key.as_bytes()).await,
+        Code::NotFound,
+        "a deleted object is gone",
+    )?;
+    refused(put(writer, key, "other", Version(second)).await)
 }
 
 /// None is overwritten, whatever a probe has found out about the store.
-async fn many_new_objects(store: &dyn UnderStore, writer: &dyn StoreWriter) {
+pub(super) async fn many_new_objects(
+    store: &dyn UnderStore,
+    writer: &dyn StoreWriter,
+) -> Result<()> {
     let other = pattern(MAX_SMALL, 0);
     for number in 0..PROBE_AFTER + 4 {
         let key = format!("written/new-{number}");
-        let put = |content| {
-            writer.put(NewObject::new(
-                key.as_bytes(),
-                content,
-                &Precondition::Absent,
-            ))
-        };
-        let first = stored(put("first".into()).await);
-        refused(put(other.clone()).await);
-        assert_eq!(written(store, &key, &first).await, "first");
-        made(writer.delete(key.as_bytes(), Deletion::Only(&first)).await);
+        let first = put(writer, &key, "first", Absent).await?;
+        refused(put(writer, &key, other.clone(), Absent).await)?;
+        written(store, &key, &first, "first").await?;
+        writer
+            .delete(key.as_bytes(), Deletion::Only(&first))
+            .await?;
     }
+    Ok(())
 }
 
-async fn uploads(store: &dyn UnderStore, writer: &dyn StoreWriter) {
+pub(super) async fn uploads(store: &dyn UnderStore, writer: &dyn StoreWriter) -> Result<()> {
     let key = "written/in/parts";
     let content = |number: u8, size: u64| Bytes::from(vec![number; size as usize]);
-    let upload = made(
-        writer
-            .create_upload(key.as_bytes(), PropertiesFrom::Replaced)
-            .await,
-    );
+    let start = || writer.create_upload(key.as_bytes(), PropertiesFrom::Replaced);
+    let upload = start().await?;
     let last = writer.upload_part(&upload, 2, content(2, 70_000).into());
     let first = writer.upload_part(&upload, 1, content(1, PART_SIZE).into());
-    let (last, first) = made(futures::try_join!(last, first));
-    let (mut nothing, _) = listed(store, "written/", Depth::Recursive).await;
+    let (last, first) = futures::try_join!(last, first)?;
+    let (mut nothing, _) = listed(store, "written/", Depth::Recursive).await?;
     // A file system has the directory of the upload, which a union lists as a marker.
     nothing.retain(|object| object.key != "written/in/");
-    assert_eq!(nothing, [], "an upload shows when it is finished");
+    same(&nothing, &[], "an upload shows only when it is complete")?;
     let parts = [first, last];
     let finished = writer
-        .complete_upload(&upload, &parts, Some(&Precondition::Absent))
-        .await;
-    let finished = made(finished).version;
-    let bytes = written(store, key, &finished).await;
-    assert_eq!(bytes.len() as u64, PART_SIZE + 70_000);
-    assert!(
-        bytes
-            .iter()
-            .zip(0..)
-            .all(|(b, at)| *b == 1 + u8::from(at >= PART_SIZE))
-    );
-    let upload = made(
-        writer
-            .create_upload(key.as_bytes(), PropertiesFrom::Replaced)
-            .await,
-    );
-    let part = made(writer.upload_part(&upload, 1, content(3, 5).into()).await);
-    refused(
-        writer
-            .complete_upload(&upload, &[part], Some(&Precondition::Absent))
-            .await,
-    );
+        .complete_upload(&upload, &parts, Some(&Absent))
+        .await?
+        .version;
+    let bytes = [content(1, PART_SIZE), content(2, 70_000)].concat();
+    written(store, key, &finished, &bytes).await?;
+    let upload = start().await?;
+    let parts = [writer.upload_part(&upload, 1, content(3, 5).into()).await?];
+    refused(writer.complete_upload(&upload, &parts, Some(&Absent)).await)?;
     for _ in 0..2 {
-        made(writer.abort_upload(&upload).await);
+        writer.abort_upload(&upload).await?;
     }
-    assert_eq!(written(store, key, &finished).await, bytes);
+    written(store, key, &finished, &bytes).await
 }
 
-async fn copies(store: &dyn UnderStore, writer: &dyn StoreWriter) {
-    let (from, to) = ("written/from ü+%", "written/to");
-    let content = Bytes::from_static(b"copied");
-    let put = writer.put(NewObject::new(
-        from.as_bytes(),
-        content,
-        &Precondition::Absent,
-    ));
-    let source = stored(put.await);
+pub(super) async fn copies(store: &dyn UnderStore, writer: &dyn StoreWriter) -> Result<()> {
+    let from = "written/from ü+%";
+    let to = "written/to";
+    let source = put(writer, from, "copied", Absent).await?;
     let copy = async |expected: &Fingerprint| {
-        let (from, to) = (from.as_bytes(), to.as_bytes());
-        writer
-            .copy(CopySource::Key(from, &Precondition::Absent), expected, to)
-            .await
+        let from = CopySource::Key(from.as_bytes(), &Absent);
+        writer.copy(from, expected, to.as_bytes()).await
     };
     let other = Fingerprint {
         etag: "\"other\"".to_owned(),
         ..source.clone()
     };
-    refused(copy(&other).await);
-    let copied = stored(copy(&source).await);
-    assert_eq!(written(store, to, &copied).await, "copied");
-    let (content, version) = (Bytes::from_static(b"other"), Precondition::Version(copied));
-    let other = stored(
-        writer
-            .put(NewObject::new(to.as_bytes(), content, &version))
-            .await,
-    );
-    refused(copy(&source).await);
-    assert_eq!(written(store, to, &other).await, "other");
+    refused(copy(&other).await)?;
+    let copied = copy(&source).await?.content;
+    written(store, to, &copied, "copied").await?;
+    let other = put(writer, to, "other", Version(copied)).await?;
+    refused(copy(&source).await)?;
+    written(store, to, &other, "other").await
 }
 
-async fn renames(store: &dyn UnderStore, writer: &dyn StoreWriter) {
-    let put = async |key: &'static str| {
-        let content = Bytes::from_static(key.as_bytes());
-        stored(
-            writer
-                .put(NewObject::new(
-                    key.as_bytes(),
-                    content,
-                    &Precondition::Absent,
-                ))
-                .await,
-        )
-    };
-    let (first, second) = (put("written/1").await, put("written/2").await);
+pub(super) async fn renames(store: &dyn UnderStore, writer: &dyn StoreWriter) -> Result<()> {
+    let first = put(writer, "written/1", "written/1", Absent).await?;
+    let second = put(writer, "written/2", "written/2", Absent).await?;
     let rename = async |expected: &Fingerprint, condition| {
         writer
             .rename(b"written/1", expected, b"written/2", &condition)
             .await
     };
-    refused(rename(&first, Precondition::Absent).await);
-    refused(rename(&second, Precondition::Version(second.clone())).await);
-    let moved = made(rename(&first, Precondition::Version(second.clone())).await);
-    assert_eq!(written(store, "written/2", &moved).await, "written/1");
-    let gone = store
-        .stat(b"written/1")
-        .await
-        .expect_err("it has another name");
-    assert_eq!(gone.code(), Code::NotFound, "{gone}");
+    refused(rename(&first, Absent).await)?;
+    refused(rename(&second, Version(second.clone())).await)?;
+    let moved = rename(&first, Version(second.clone())).await?;
+    written(store, "written/2", &moved, "written/1").await?;
+    fails(
+        store.stat(b"written/1").await,
+        Code::NotFound,
+        "the old name is gone",
+    )
 }
 
-async fn directories_are_renamed(store: &dyn UnderStore, writer: &dyn StoreWriter) {
+pub(super) async fn directories_are_renamed(
+    store: &dyn UnderStore,
+    writer: &dyn StoreWriter,
+) -> Result<()> {
     for key in ["written/old/1", "written/old/in/2"] {
-        let content = Bytes::from_static(key.as_bytes());
-        let put = writer.put(NewObject::new(
-            key.as_bytes(),
-            content,
-            &Precondition::Absent,
-        ));
-        made(put.await);
+        put(writer, key, key, Absent).await?;
     }
-    made(writer.create_directory(b"written/old/empty/").await);
-    made(writer.create_directory(b"written/new/").await);
+    writer.create_directory(b"written/old/empty/").await?;
+    writer.create_directory(b"written/new/").await?;
     let delete = |it: crate::Object, _| {
         futures::FutureExt::boxed(async move {
             writer
@@ -256,33 +213,44 @@ async fn directories_are_renamed(store: &dyn UnderStore, writer: &dyn StoreWrite
                 .await
         })
     };
-    assert!(
-        made(rename_directory(store, b"written/old/", b"written/new/", &delete).await).is_some()
-    );
-    let there = async |prefix: &[u8]| made(store.has_directory(prefix).await);
-    assert!(!there(b"written/old/").await && there(b"written/new/empty/").await);
-    let (listed, _) = listed(store, "written/new/", Depth::Recursive).await;
-    for (key, content) in [
-        ("written/new/1", "written/old/1"),
-        ("written/new/in/2", "written/old/in/2"),
-    ] {
-        let object = listed.iter().find(|object| object.key == key);
-        let object = object.expect("it is under the new name");
-        assert_eq!(written(store, key, &object.fingerprint).await, content);
+    let renamed = rename_directory(store, b"written/old/", b"written/new/", &delete).await?;
+    require(renamed.is_some(), "a directory is renamed")?;
+    require(
+        !store.has_directory(b"written/old/").await?,
+        "the old directory is gone",
+    )?;
+    require(
+        store.has_directory(b"written/new/empty/").await?,
+        "an empty directory moves along",
+    )?;
+    for name in ["1", "in/2"] {
+        let key = format!("written/new/{name}");
+        let version = store.stat(key.as_bytes()).await?.fingerprint;
+        written(store, &key, &version, format!("written/old/{name}")).await?;
     }
+    Ok(())
 }
 
-async fn directories(store: &dyn UnderStore, writer: &dyn StoreWriter) {
+pub(super) async fn directories(store: &dyn UnderStore, writer: &dyn StoreWriter) -> Result<()> {
     let prefix = b"written/dir/";
-    let there = async || store.has_directory(prefix).await.expect("it can be asked");
     for _ in 0..2 {
-        made(writer.create_directory(prefix).await);
-        assert!(there().await);
+        writer.create_directory(prefix).await?;
+        require(
+            store.has_directory(prefix).await?,
+            "an empty directory exists",
+        )?;
     }
-    let (_, shown) = listed(store, "written/", Depth::Directory).await;
-    assert!(shown.iter().any(|shown| shown == &prefix[..]));
+    let (_, shown) = listed(store, "written/", Depth::Directory).await?;
+    require(
+        shown.iter().any(|shown| shown == &prefix[..]),
+        "an empty directory is listed",
+    )?;
     for _ in 0..2 {
-        made(writer.remove_directory(prefix, Leftovers::Delete).await);
-        assert!(!there().await);
+        writer.remove_directory(prefix, Leftovers::Delete).await?;
+        require(
+            !store.has_directory(prefix).await?,
+            "a removed directory is gone",
+        )?;
     }
+    Ok(())
 }

@@ -1,24 +1,17 @@
 //! The checks of what the clients of a gateway ask of a store.
 
-use super::Pieces;
+use super::{
+    Pieces,
+    verdict::{fails, require, same},
+};
 use crate::{
+    error::Result,
     under_store::UnderStore,
-    writer::{
-        Content, NewObject, PartContent, Precondition, PropertiesFrom, StoreWriter, Upload,
-        writer_for_gateway,
-    },
+    writer::{Content, NewObject, PartContent, Precondition, PropertiesFrom, StoreWriter, Upload},
 };
 use bytes::Bytes;
 use forebay_types::{Code, object::Headers};
 use futures::TryStreamExt as _;
-
-/// Runs the checks of what an S3 gateway needs, if `store` offers that.
-pub async fn objects(store: &dyn UnderStore) {
-    if let Ok(writer) = writer_for_gateway(store) {
-        whole_objects(store, writer).await;
-        parts(store, writer).await;
-    }
-}
 
 fn of_client(headers: &Headers) -> PropertiesFrom<'_> {
     PropertiesFrom::Client {
@@ -27,7 +20,7 @@ fn of_client(headers: &Headers) -> PropertiesFrom<'_> {
     }
 }
 
-async fn whole_objects(store: &dyn UnderStore, writer: &dyn StoreWriter) {
+pub(super) async fn whole_objects(store: &dyn UnderStore, writer: &dyn StoreWriter) -> Result<()> {
     let key = b"api/whole";
     let headers = &Headers::from([("x-amz-meta-by".to_owned(), "me".to_owned())]);
     let put = |content, condition, mark| {
@@ -41,78 +34,70 @@ async fn whole_objects(store: &dyn UnderStore, writer: &dyn StoreWriter) {
     };
     let whole = || Content::Whole(Bytes::from_static(b"small"));
     let absent = Some(&Precondition::Absent);
-    let first = Precondition::Version(
-        put(whole(), absent, "m1")
-            .await
-            .expect("the key is free")
-            .content,
-    );
-    let taken = put(whole(), absent, "m2")
-        .await
-        .expect_err("equal bytes are a conflict");
-    assert_eq!(taken.code, Code::Stale);
-    let large = put(Content::Large(&Pieces), None, "m3")
-        .await
-        .expect("it has no condition")
-        .content;
-    assert_eq!(
-        store.stat(key).await.expect("it is there").fingerprint,
-        large
-    );
-    let late = put(whole(), Some(&first), "m4")
-        .await
-        .expect_err("it was replaced");
-    assert_eq!(late.code, Code::Stale);
+    let first = Precondition::Version(put(whole(), absent, "m1").await?.content);
+    fails(
+        put(whole(), absent, "m2").await,
+        Code::Stale,
+        "equal bytes are a conflict",
+    )?;
+    let large = put(Content::Large(&Pieces), None, "m3").await?.content;
+    same(
+        &store.stat(key).await?.fingerprint,
+        &large,
+        "an upload without a condition replaces an object",
+    )?;
+    fails(
+        put(whole(), Some(&first), "m4").await,
+        Code::Stale,
+        "an upload for a replaced version is refused",
+    )
 }
 
-async fn parts(store: &dyn UnderStore, writer: &dyn StoreWriter) {
+pub(super) async fn parts(store: &dyn UnderStore, writer: &dyn StoreWriter) -> Result<()> {
     let key = b"api/joined &";
     let start = async || {
-        let headers = Headers::new();
-        let started = writer.create_upload(key, of_client(&headers)).await;
-        Upload::with_id(key, &started.expect("an upload starts").id)
+        let started = writer.create_upload(key, of_client(&Headers::new())).await;
+        started.map(|started| Upload::with_id(key, &started.id))
     };
-    let upload = &start().await;
+    let upload = &start().await?;
     let last = Content::Whole(Bytes::from_static(b"end"));
     let mut named = Vec::new();
     for (number, content) in [(7, last), (2, Content::Large(&Pieces))] {
         let part = writer.upload_part(upload, number, PartContent::Sent(content));
-        named.insert(0, part.await.expect("it takes a part"));
+        named.insert(0, part.await?);
     }
     match writer.list_parts(upload).await {
-        Err(error) => assert_eq!(error.code, Code::Unsupported),
-        Ok(parts) => {
-            let parts = parts
+        Err(error) if error.code == Code::Unsupported => {}
+        parts => {
+            let parts = parts?
                 .into_iter()
                 .map(|part| ((part.number, part.etag), part.size));
             let expected = named.iter().map(|part| (part.number, part.etag.clone()));
-            assert!(parts.eq(expected.zip([9 << 20, 3])));
-            let uploads = writer
-                .list_uploads(key)
-                .await
-                .expect("it lists uploads, too");
-            assert!(
-                uploads.iter().map(|upload| &upload.key[..]).eq([key]),
-                "{uploads:?}"
-            );
+            require(
+                parts.eq(expected.zip([9 << 20, 3])),
+                "the parts of an upload are listed",
+            )?;
+            let uploads = writer.list_uploads(key).await?;
+            let keys: Vec<_> = uploads.iter().map(|upload| &upload.key[..]).collect();
+            same(&keys, &[key], "an incomplete upload is listed")?;
         }
     }
-    let made = writer
-        .complete_upload(upload, &named, None)
-        .await
-        .expect("the parts are there")
-        .version;
-    let end = store
-        .read(key, made.size - 4..made.size, &made)
-        .await
-        .expect("it is there");
-    let end: Vec<Bytes> = end.bytes.try_collect().await.expect("it can be read");
-    assert_eq!(
-        (made.size, &end.concat()[..]),
-        ((9 << 20) + 3, &b"\x02end"[..])
-    );
-
-    let aborted = writer.abort_upload(&start().await).await;
-    assert!(aborted.expect("it can be aborted"));
-    assert_eq!(store.stat(key).await.expect("it stays").fingerprint, made);
+    let made = writer.complete_upload(upload, &named, None).await?.version;
+    same(
+        &made.size,
+        &((9 << 20) + 3),
+        "an object has the size of its parts",
+    )?;
+    let end = store.read(key, made.size - 4..made.size, &made).await?;
+    let end: Vec<Bytes> = end.bytes.try_collect().await?;
+    same(&end.concat(), b"\x02end", "the parts are joined in order")?;
+    require(
+        writer.abort_upload(&start().await?).await?,
+        "an upload is aborted",
+    )?;
+    same(
+        &store.stat(key).await?.fingerprint,
+        &made,
+        "an aborted upload changes nothing",
+    )
 }

@@ -3,7 +3,9 @@
 use super::{
     bucket::Bucket,
     change::{Change, Expected},
-    request::Draft,
+    properties::Origin,
+    request::{CONTENT_MD5, Draft},
+    store::ObjectStore,
     writer::new_mark,
     xml::change_document,
 };
@@ -279,6 +281,47 @@ impl Bucket {
                 .head
                 .status,
         )
+    }
+}
+
+impl ObjectStore {
+    /// What the uploads of a mount get once it has uploaded enough.
+    pub(crate) async fn cheapest_checksum(&self) -> Checksum {
+        if !self.bucket.route().writes().may_verify_crc() {
+            return Checksum::Md5;
+        }
+        self.bucket.find_checksum().await
+    }
+
+    /// Fails unless the store refuses a body with a wrong MD5. If it does not, the object `damaged` stays.
+    pub(crate) async fn require_md5_check(&self) -> Result<()> {
+        let route = self.bucket.route();
+        let key = self.bucket.absolute(b"damaged");
+        let put = Change::Put {
+            content: &Bytes::from_static(b"damaged"),
+            mark: &new_mark(),
+            replaces: &Expected::Checked(None),
+            properties: &HeaderMap::new(),
+        };
+        let request = route
+            .writes()
+            .request(route.client.endpoint(), &key, &put)?;
+        let mut request = request.expect("an upload takes a request");
+        request
+            .headers
+            .extend(self.properties(&key, Origin::New(&key)).await?);
+        let request = request.with_header(CONTENT_MD5, &STANDARD.encode([0; 16]))?;
+        let response = self.bucket.send(&route, request).await;
+        match response.map_err(|failure| failure.error)?.head.status {
+            StatusCode::BAD_REQUEST => Ok(()),
+            status => Err(Error::new(
+                Code::Corrupt,
+                format!(
+                    "the store returned {} for a body with a wrong MD5",
+                    status.as_u16()
+                ),
+            )),
+        }
     }
 }
 
