@@ -125,6 +125,9 @@ pub(crate) struct DoctorArgs {
     /// Check the Kubernetes cluster of kubectl's context instead of this machine
     #[arg(long, conflicts_with_all = ["uris", "options"])]
     pub(crate) kubernetes: bool,
+    /// Also try all that Forebay needs of each store, below a temporary prefix; uploads about 1,300 objects and 100 MiB
+    #[arg(long, requires = "uris")]
+    pub(crate) write: bool,
     #[command(flatten)]
     pub(crate) mounts: MountArgs,
     #[command(flatten)]

@@ -35,7 +35,12 @@ pub(super) async fn check(dialer: &Dialer, args: &DoctorArgs) -> Result<Vec<Find
     let pruned = fs::read_to_string("/etc/updatedb.conf");
     findings.extend(pruned.ok().and_then(|config| updatedb(&config)));
     for mount in &mounts {
-        findings.push(store(mount).await);
+        let reading = store(mount).await;
+        let is_reachable = reading.verdict != Verdict::Problem;
+        findings.push(reading);
+        if args.write && is_reachable {
+            findings.extend(super::store::check(mount).await);
+        }
     }
     if let Some(addresses) = &args.cluster.master {
         let master = Master::new(dialer, addresses);

@@ -3,6 +3,7 @@
 mod kubernetes;
 mod machine;
 mod mounts;
+mod store;
 
 use crate::{args::DoctorArgs, failure::Failure, output};
 use forebay_rpc::Dialer;

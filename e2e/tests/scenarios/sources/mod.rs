@@ -4,6 +4,7 @@ mod claims;
 mod frozen;
 mod hub;
 mod shares;
+mod trial;
 
 use crate::world::World;
 use forebay_testkit::process::Forebay;
