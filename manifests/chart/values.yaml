@@ -4,6 +4,9 @@
 # Container image of all components. A CacheCluster can override it for its masters and workers.
 image: forebay:dev
 
+# Architecture of the image, if it has only one: amd64 or arm64. All pods of Forebay then run only on such nodes. "": on any.
+architecture: ""
+
 # Secrets with the credentials of the registry, such as [{name: registry}], in the namespace of the release. Masters and
 # workers have their own: `template` in a CacheCluster.
 imagePullSecrets: []

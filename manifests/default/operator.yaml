@@ -39,6 +39,8 @@ spec:
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
         # Of masters, workers and gateways whose CacheCluster names none. Empty: the default of Kubernetes.
         - {name: FOREBAY_OPERATOR_PRIORITY_CLASS, value: forebay}
+        # The architecture of the image, if it has only one. The components amd64 and arm64 set it.
+        - {name: FOREBAY_OPERATOR_ARCHITECTURE, value: ""}
         ports:
         - {name: http, containerPort: 7301}
         - {name: webhook, containerPort: 7302}

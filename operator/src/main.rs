@@ -22,6 +22,10 @@ struct Flags {
     /// PriorityClass of masters, workers and gateways, unless a CacheCluster names another one [default: none]
     #[arg(long, env = "FOREBAY_OPERATOR_PRIORITY_CLASS")]
     priority_class: Option<String>,
+    /// Architecture of the image, such as amd64. Masters, workers and gateways run only on such nodes, unless their
+    /// nodeSelector names one [default: any]
+    #[arg(long, env = "FOREBAY_OPERATOR_ARCHITECTURE")]
+    architecture: Option<String>,
     /// Directories of nodes that CacheClusters may use as hostPath, separated by commas;
     /// subdirectories are not included
     #[arg(
@@ -102,6 +106,7 @@ async fn run(flags: Flags) -> Result<bool, String> {
     let client = Client::try_from(config).map_err(|e| e.to_string())?;
     let settings = Settings {
         image: flags.image,
+        architecture: flags.architecture.filter(|name| !name.is_empty()),
         priority_class: flags.priority_class.filter(|name| !name.is_empty()),
         host_paths: flags.host_paths.into_iter().collect(),
         watch_namespaces: flags

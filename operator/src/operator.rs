@@ -58,6 +58,8 @@ pub struct Settings {
     pub image: String,
     /// PriorityClass of masters, workers and gateways, unless a CacheCluster names another one.
     pub priority_class: Option<String>,
+    /// Architecture of the image, if it has only one.
+    pub architecture: Option<String>,
     /// Directories of nodes that CacheClusters may use.
     pub host_paths: HostPaths,
     /// Namespace of the Lease and of the pods that erase cache directories.
@@ -343,6 +345,7 @@ impl Operator {
             authority: authority.issuer.certificate().to_owned(),
             image: self.settings.image.clone(),
             pull_secrets: self.pull_secrets().await,
+            architecture: self.settings.architecture.clone(),
             priority_class: self.settings.priority_class.clone(),
             system: namespace.clone(),
             is_ipv6: self.settings.pod_ip.is_some_and(|ip| ip.is_ipv6()),

@@ -9,6 +9,13 @@ in place of ours. The defaults must equal those in values.yaml.
 {{- if not (hasKey .Values "cachePriorityClassName") }}
 {{- $_ := set .Values "cachePriorityClassName" "forebay" }}
 {{- end }}
+{{- if .Values.architecture }}
+{{- range $part := list .Values.operator .Values.node }}
+{{- $_ := set $part "nodeSelector" (merge (dict) (default (dict) $part.nodeSelector) (dict "kubernetes.io/arch" $.Values.architecture)) }}
+{{- end }}
+{{- else }}
+{{- $_ := set .Values "architecture" "" }}
+{{- end }}
 {{- $isIncomplete := false }}
 {{- range $default := list
   (list .Values "imagePullSecrets" list)

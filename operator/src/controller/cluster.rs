@@ -86,6 +86,7 @@ pub(crate) struct ClusterController {
     pub(crate) image: String,
     pub(crate) pull_secrets: Vec<LocalObjectReference>,
     pub(crate) priority_class: Option<String>,
+    pub(crate) architecture: Option<String>,
     /// The operator's own namespace.
     pub(crate) system: String,
     /// The first address of each pod is one of IPv6, as is that of this one.
@@ -100,6 +101,7 @@ pub(crate) struct ClusterController {
 impl ClusterController {
     pub(crate) async fn reconcile(&self, cluster: Arc<CacheCluster>) -> Result<Option<Duration>> {
         self.sweep();
+        let cluster = cluster::scheduling::on_architecture(cluster, self.architecture.as_deref());
         let key = Key::of(&*cluster);
         let names = Names::of(&cluster);
         let user = User::Cluster(key.clone());

@@ -151,6 +151,7 @@ pub(crate) fn settings(master: u16) -> Settings {
     Settings {
         image: "forebay:test".to_owned(),
         priority_class: None,
+        architecture: None,
         host_paths: ["/var/lib/forebay"].into_iter().collect(),
         namespace: "forebay-system".to_owned(),
         watch_namespaces: [].into(),

@@ -2,7 +2,7 @@
 
 use crate::plan::zones::ZONE;
 use crate::plan::{cluster::master::MASTER, name::Labels};
-use forebay_crds::PodSettings;
+use forebay_crds::{CacheCluster, PodSettings};
 use k8s_openapi::{
     api::core::v1::{
         Affinity, Node, NodeSelectorRequirement, NodeSelectorTerm, PodAntiAffinity, Toleration,
@@ -11,12 +11,29 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::LabelSelector,
 };
 use kube::ResourceExt as _;
+use std::sync::Arc;
 
 /// The labels that the user selects, and that of the nodes that can run the image.
 pub fn node_selector(settings: &PodSettings) -> Labels {
     let linux = ("kubernetes.io/os".to_owned(), "linux".to_owned());
     let given = settings.node_selector.clone().into_iter();
     given.chain([linux]).collect()
+}
+
+/// The cluster as if its pods selected the nodes with the architecture of the image. A selector of the user wins.
+pub fn on_architecture(
+    mut cluster: Arc<CacheCluster>,
+    architecture: Option<&str>,
+) -> Arc<CacheCluster> {
+    if let Some(architecture) = architecture {
+        let spec = &mut Arc::make_mut(&mut cluster).spec;
+        let workers = spec.workers.iter_mut().map(|group| &mut group.pods);
+        for pods in workers.chain([&mut spec.masters.pods]) {
+            let label = pods.node_selector.entry("kubernetes.io/arch".to_owned());
+            label.or_insert_with(|| architecture.to_owned());
+        }
+    }
+    cluster
 }
 
 /// The taints that the user tolerates.

@@ -127,6 +127,24 @@ fn an_edit_replaces_pods_and_another_number_of_masters_does_not() {
 }
 
 #[test]
+fn pods_run_on_the_architecture_of_the_image_unless_they_name_one() {
+    const ARCH: &str = "kubernetes.io/arch";
+    let mut case = Case::default();
+    let masters = &mut case.cluster.spec.masters.pods.node_selector;
+    masters.insert(ARCH.to_owned(), "arm64".to_owned());
+    let placed = crate::plan::cluster::scheduling::on_architecture(
+        case.cluster.clone().into(),
+        Some("amd64"),
+    );
+    case.cluster = (*placed).clone();
+    let selected = ["StatefulSet", "DaemonSet"].map(|kind| {
+        let set = case.applied().into_iter().find(|it| it["kind"] == kind);
+        set.unwrap()["spec"]["template"]["spec"]["nodeSelector"][ARCH].clone()
+    });
+    assert_eq!(selected, ["arm64", "amd64"]);
+}
+
+#[test]
 fn pods_get_a_priority_an_account_and_their_place() {
     let pod = |case: &Case, kind: &str| {
         let set = case
