@@ -63,6 +63,8 @@ spec:
       dyn(s[0].uri), dyn(s[1]), dyn(s[0].?options.?endpoint.orValue('')), dyn(s[0].?options.?region.orValue('')),
       dyn(s[0].?options.?account.orValue('')), dyn(s[0].?options.?tokenEndpoint.orValue('')),
       dyn(s[0].?options.?roleArn.orValue('')), dyn(s[0].?options.?identityProvider.orValue('')),
+      dyn(s[0].?options.?gkeCluster.orValue('')), dyn(s[0].?options.?impersonate.orValue('')),
+      dyn(s[0].?options.?impersonationEndpoint.orValue('')),
       dyn(s[0].?options.?tenantId.orValue('')), dyn(s[0].?options.?clientId.orValue(''))]))
   - name: newUses
     expression: "variables.uses[0].filter(s, oldObject == null || !(s in variables.uses[1]))"

@@ -170,6 +170,7 @@ fn values_of_the_chart_go_everywhere() {
         "node.fuse.memory=2GiB",
         "hostPaths={/mnt/a,/mnt/b}",
         "watchNamespaces={a,b}",
+        "architecture=arm64",
     ]);
     let text = serde_json::to_string(&objects).unwrap();
     assert!(!text.contains("forebay:dev"));
@@ -179,6 +180,8 @@ fn values_of_the_chart_go_everywhere() {
     assert!(text.contains(r#"memory = \"2GiB\""#));
     assert!(text.contains(r#""/mnt/a,/mnt/b""#));
     assert!(text.contains(r#""a,b""#));
+    // The selectors of operator, keeper and node, and the default of masters and workers.
+    assert_eq!(text.matches(r#""arm64""#).count(), 4);
     for role in ["forebay-operator", "forebay-operator-secrets"] {
         assert!(!objects.contains_key(&format!("ClusterRoleBinding null {role:?}")));
         for namespace in ["a", "b", "forebay-system"] {

@@ -325,3 +325,27 @@ async fn a_frozen_version_is_found_behind_a_page_of_later_ones() {
         version
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs MinIO"]
+async fn the_trial_of_minio_fails_only_what_it_lacks_and_leaves_nothing() {
+    use forebay_ufs::conformance::trial::{Feature, Trial};
+    let bucket = minio(&[]).await;
+    let options = [(
+        "endpoint".to_owned(),
+        format!("http://{}", bucket.server.address),
+    )]
+    .into();
+    let trial = Trial::new("s3://bucket/below", &options).unwrap();
+    let mut failed = Vec::new();
+    for feature in Feature::ALL {
+        if let Err(error) = trial.run(feature).await {
+            eprintln!("{feature:?}: {error}");
+            failed.push(feature);
+        }
+    }
+    assert_eq!(failed, [Feature::OddKeys, Feature::Versions]);
+    trial.clean_up().await.unwrap();
+    let store = forebay_ufs::open("s3://bucket", &options).unwrap();
+    assert!(!store.has_directory(b"below/").await.unwrap());
+}

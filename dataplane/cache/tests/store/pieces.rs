@@ -116,7 +116,7 @@ fn two_writers_of_one_piece_leave_a_right_checksum() {
     write(&store, &file, COLUMNS[0].clone());
     slow.write(&bytes[1..]).unwrap();
     assert!(store.scrub(&file, 0..1).unwrap().is_empty());
-    assert_eq!(file.pieces(), [COLUMNS[0].clone()]);
+    assert_eq!(file.pieces(), COLUMNS[..1]);
 }
 
 #[test]

@@ -64,7 +64,7 @@ fn through_a_writer(base: &Path, chunk: &[u8]) -> f64 {
         let file = store.get_or_create(id(1), MountId(1), GIB).unwrap();
         for part in 0..GIB / (8 * MIB) {
             let mut writer = store
-                .writer(&file, part as u64 * 8 * MIB..(part as u64 + 1) * 8 * MIB)
+                .writer(&file, part * 8 * MIB..(part + 1) * 8 * MIB)
                 .unwrap();
             for _ in 0..8 * MIB / chunk.len() as u64 {
                 writer.write(chunk).unwrap();

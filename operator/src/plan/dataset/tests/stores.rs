@@ -549,7 +549,7 @@ fn the_identity_of_the_cluster_is_used_only_where_it_is_granted() {
     writing.dataset.spec.write = serde_json::from_value(json!({})).unwrap();
     let elsewhere = json!({"podIdentity": true, "endpoint": "https://thief"});
     let other = json!({"uri": "s3://b/other", "options": {"podIdentity": true}});
-    for (case, why) in [
+    let refusals = vec![
         (case(granted(), "other"), "does not grant"),
         (case(json!({"uri": "s3://b"}), "ns"), "does not grant"),
         (case(json!({"uri": "s3://b/team2"}), "ns"), "does not grant"),
@@ -566,7 +566,8 @@ fn the_identity_of_the_cluster_is_used_only_where_it_is_granted() {
             "excludes the option endpoint",
         ),
         (writing, "read-only"),
-    ] {
+    ];
+    for (case, why) in refusals {
         let plan = case.plan();
         assert!(plan.calls.is_empty(), "{plan:?}");
         assert!(plan.findings[2].message.contains(why), "{plan:?}");
