@@ -67,8 +67,8 @@ impl UnlinkedFile {
 /// elsewhere.
 fn lease(file: &File) -> io::Result<bool> {
     // The kernel sends a signal to the holder when somebody opens the file. The default SIGIO would
-    // kill this process; SIGURG is ignored by default.
-    fcntl(file, F_SETSIG, libc::SIGURG)?;
+    // kill this process; SIGWINCH is ignored by default. So is SIGURG, but that stops `forebay local`.
+    fcntl(file, F_SETSIG, libc::SIGWINCH)?;
     match fcntl(file, libc::F_SETLEASE, libc::F_WRLCK) {
         Ok(()) => Ok(true),
         Err(error) if Errno::from_io_error(&error) == Some(Errno::AGAIN) => Ok(false),

@@ -58,8 +58,8 @@ async fn unmapped(content: &File) {
 }
 
 fn lease(content: &File) -> io::Result<()> {
-    // The holder of a lease gets a signal when somebody opens the file. Unlike SIGIO, this one is ignored.
-    fcntl(content, F_SETSIG, libc::SIGURG)?;
+    // The holder of a lease gets a signal when somebody opens the file. Unlike SIGIO and SIGURG, this one stops nothing.
+    fcntl(content, F_SETSIG, libc::SIGWINCH)?;
     fcntl(content, libc::F_SETLEASE, libc::F_WRLCK)?;
     fcntl(content, libc::F_SETLEASE, libc::F_UNLCK)
 }
