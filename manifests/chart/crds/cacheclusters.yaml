@@ -354,7 +354,7 @@ spec:
                             description: "`true` sends unsigned requests, for public buckets."
                             type: boolean
                           secretRef:
-                            description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional); for hf: `HF_TOKEN`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
+                            description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `AZURE_STORAGE_SAS_TOKEN` or `AZURE_CLIENT_SECRET`, `ca.crt` (optional); for hf: `HF_TOKEN`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
                             properties:
                               name:
                                 description: Name of the Secret.
@@ -405,7 +405,7 @@ spec:
                             description: "`true` sends unsigned requests, for public buckets. Defaults to `false`. Only for s3, gs, az and hf."
                             x-kubernetes-preserve-unknown-fields: true
                           clientId:
-                            description: "With a ServiceAccount: ID of the application or managed identity that trusts it. Only for az."
+                            description: "With a ServiceAccount or `AZURE_CLIENT_SECRET`: ID of the application or managed identity. Only for az."
                             maxLength: 1024
                             type: string
                             x-kubernetes-validations:
@@ -464,6 +464,13 @@ spec:
                             maximum: 4294967295.0
                             minimum: 0.0
                             type: integer
+                          gkeCluster:
+                            description: "With a ServiceAccount, in place of a provider: this cluster of GKE, `projects/ID/locations/LOCATION/clusters/NAME`. Only for gs."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a cloud resource
+                              rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
                           identityProvider:
                             description: "With a ServiceAccount: the provider that trusts it, `projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/NAME`. Only for gs."
                             maxLength: 1024
@@ -481,6 +488,20 @@ spec:
                             - message: must be a duration such as 500ms, 10s or 2m
                               rule: >-
                                 self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                          impersonate:
+                            description: "With a ServiceAccount: email address of the Google service account that it acts as. Only for gs."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a cloud resource
+                              rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                          impersonationEndpoint:
+                            description: "With `impersonate`: URL of the Service Account Credentials API, if it is not that of Google Cloud. Only for gs."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be http://host:port or https://host:port, without user and query
+                              rule: self.matches('^https?://[^@?#]+$')
                           kmsKeyName:
                             description: "Key of Cloud KMS for uploads and copies: `projects/P/locations/L/keyRings/R/cryptoKeys/K`. Only for gs."
                             maxLength: 1024
@@ -513,6 +534,9 @@ spec:
                           pathStyle:
                             description: "`true` requests `http://host/bucket/key`, `false` requests `http://bucket.host/key`. Only for s3."
                             x-kubernetes-preserve-unknown-fields: true
+                          podIdentity:
+                            description: "`true` uses the EKS Pod Identity of masters and workers, which `spec.podIdentity` of the CacheCluster must grant. Defaults to `false`. Only for s3."
+                            type: boolean
                           region:
                             description: Region of the bucket. Only for s3.
                             maxLength: 1024
@@ -614,7 +638,7 @@ spec:
                               rule: >-
                                 self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
                           tenantId:
-                            description: "With a ServiceAccount: ID of the Microsoft Entra tenant. Only for az."
+                            description: "With a ServiceAccount or `AZURE_CLIENT_SECRET`: ID of the Microsoft Entra tenant. Only for az."
                             maxLength: 1024
                             type: string
                             x-kubernetes-validations:
@@ -687,33 +711,35 @@ spec:
                     x-kubernetes-validations:
                     - message: >-
                         supported options of s3:// are endpoint, region, pathStyle, anonymous,
-                        requesterPays, roleArn, tokenEndpoint, storageClass, sse, sseKmsKeyId, acl,
-                        connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel,
-                        retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests
-                      rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                        requesterPays, roleArn, tokenEndpoint, podIdentity, storageClass, sse, sseKmsKeyId, acl,
+                        connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
+                        listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing,
+                        syncRequests
+                      rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: >-
                         supported options of gs:// are endpoint, anonymous, identityProvider,
-                        tokenEndpoint, storageClass, kmsKeyName, acl, connectTimeout, requestTimeout, syncTimeout,
-                        idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode,
-                        dirMode, uid, gid, retries, listing, syncRequests
-                      rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                        gkeCluster, impersonate, tokenEndpoint, impersonationEndpoint, storageClass, kmsKeyName,
+                        acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
+                        listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries,
+                        listing, syncRequests
+                      rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.podIdentity) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: >-
                         supported options of az:// are endpoint, anonymous, account, tenantId,
                         clientId, tokenEndpoint, storageClass, encryptionScope, connectTimeout, requestTimeout,
                         syncTimeout, idleTimeout, connections, retryBudget, links, symlinks, fileMode,
                         dirMode, uid, gid, retries, listing, syncRequests
-                      rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.user))"
+                      rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.podIdentity) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.user))"
                     - message: >-
                         supported options of hdfs:// are user, requestTimeout, syncTimeout,
                         idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode,
                         uid, gid, retries, syncRequests
-                      rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.listing) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
+                      rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.listing) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
                     - message: supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid
-                      rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retryBudget) || has(self.options.retries) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                      rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retryBudget) || has(self.options.retries) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: >-
                         supported options of hf:// are endpoint, anonymous, connectTimeout,
                         requestTimeout, idleTimeout, connections, retryBudget, fileMode, dirMode, uid, gid, retries
-                      rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.links) || has(self.options.symlinks) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                      rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.links) || has(self.options.symlinks) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: auth is required for a bucket
                       rule: has(self.auth) || self.uri.startsWith('hdfs://')
                     - message: uri must name a bucket or HDFS
@@ -839,7 +865,7 @@ spec:
                             description: "`true` sends unsigned requests, for public buckets."
                             type: boolean
                           secretRef:
-                            description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional); for hf: `HF_TOKEN`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
+                            description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `AZURE_STORAGE_SAS_TOKEN` or `AZURE_CLIENT_SECRET`, `ca.crt` (optional); for hf: `HF_TOKEN`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
                             properties:
                               name:
                                 description: Name of the Secret.
@@ -889,7 +915,7 @@ spec:
                             description: "`true` sends unsigned requests, for public buckets. Defaults to `false`. Only for s3, gs, az and hf."
                             x-kubernetes-preserve-unknown-fields: true
                           clientId:
-                            description: "With a ServiceAccount: ID of the application or managed identity that trusts it. Only for az."
+                            description: "With a ServiceAccount or `AZURE_CLIENT_SECRET`: ID of the application or managed identity. Only for az."
                             maxLength: 1024
                             type: string
                             x-kubernetes-validations:
@@ -948,6 +974,13 @@ spec:
                             maximum: 4294967295.0
                             minimum: 0.0
                             type: integer
+                          gkeCluster:
+                            description: "With a ServiceAccount, in place of a provider: this cluster of GKE, `projects/ID/locations/LOCATION/clusters/NAME`. Only for gs."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a cloud resource
+                              rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
                           identityProvider:
                             description: "With a ServiceAccount: the provider that trusts it, `projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/NAME`. Only for gs."
                             maxLength: 1024
@@ -965,6 +998,20 @@ spec:
                             - message: must be a duration such as 500ms, 10s or 2m
                               rule: >-
                                 self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                          impersonate:
+                            description: "With a ServiceAccount: email address of the Google service account that it acts as. Only for gs."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a cloud resource
+                              rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                          impersonationEndpoint:
+                            description: "With `impersonate`: URL of the Service Account Credentials API, if it is not that of Google Cloud. Only for gs."
+                            maxLength: 1024
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be http://host:port or https://host:port, without user and query
+                              rule: self.matches('^https?://[^@?#]+$')
                           kmsKeyName:
                             description: "Key of Cloud KMS for uploads and copies: `projects/P/locations/L/keyRings/R/cryptoKeys/K`. Only for gs."
                             maxLength: 1024
@@ -997,6 +1044,9 @@ spec:
                           pathStyle:
                             description: "`true` requests `http://host/bucket/key`, `false` requests `http://bucket.host/key`. Only for s3."
                             x-kubernetes-preserve-unknown-fields: true
+                          podIdentity:
+                            description: "`true` uses the EKS Pod Identity of masters and workers, which `spec.podIdentity` of the CacheCluster must grant. Defaults to `false`. Only for s3."
+                            type: boolean
                           region:
                             description: Region of the bucket. Only for s3.
                             maxLength: 1024
@@ -1098,7 +1148,7 @@ spec:
                               rule: >-
                                 self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
                           tenantId:
-                            description: "With a ServiceAccount: ID of the Microsoft Entra tenant. Only for az."
+                            description: "With a ServiceAccount or `AZURE_CLIENT_SECRET`: ID of the Microsoft Entra tenant. Only for az."
                             maxLength: 1024
                             type: string
                             x-kubernetes-validations:
@@ -1145,33 +1195,35 @@ spec:
                     x-kubernetes-validations:
                     - message: >-
                         supported options of s3:// are endpoint, region, pathStyle, anonymous,
-                        requesterPays, roleArn, tokenEndpoint, storageClass, sse, sseKmsKeyId, acl,
-                        connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel,
-                        retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests
-                      rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                        requesterPays, roleArn, tokenEndpoint, podIdentity, storageClass, sse, sseKmsKeyId, acl,
+                        connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
+                        listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing,
+                        syncRequests
+                      rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: >-
                         supported options of gs:// are endpoint, anonymous, identityProvider,
-                        tokenEndpoint, storageClass, kmsKeyName, acl, connectTimeout, requestTimeout, syncTimeout,
-                        idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode,
-                        dirMode, uid, gid, retries, listing, syncRequests
-                      rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                        gkeCluster, impersonate, tokenEndpoint, impersonationEndpoint, storageClass, kmsKeyName,
+                        acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
+                        listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries,
+                        listing, syncRequests
+                      rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.podIdentity) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: >-
                         supported options of az:// are endpoint, anonymous, account, tenantId,
                         clientId, tokenEndpoint, storageClass, encryptionScope, connectTimeout, requestTimeout,
                         syncTimeout, idleTimeout, connections, retryBudget, links, symlinks, fileMode,
                         dirMode, uid, gid, retries, listing, syncRequests
-                      rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.user))"
+                      rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.podIdentity) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.user))"
                     - message: >-
                         supported options of hdfs:// are user, requestTimeout, syncTimeout,
                         idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode,
                         uid, gid, retries, syncRequests
-                      rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.listing) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
+                      rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.listing) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
                     - message: supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid
-                      rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retryBudget) || has(self.options.retries) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                      rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retryBudget) || has(self.options.retries) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: >-
                         supported options of hf:// are endpoint, anonymous, connectTimeout,
                         requestTimeout, idleTimeout, connections, retryBudget, fileMode, dirMode, uid, gid, retries
-                      rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.links) || has(self.options.symlinks) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                      rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.links) || has(self.options.symlinks) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: auth is required for a bucket
                       rule: has(self.auth) || self.uri.startsWith('hdfs://')
                     - message: uri must name a bucket or HDFS
@@ -2051,6 +2103,53 @@ spec:
                 x-kubernetes-validations:
                 - message: "storage.memory needs 3 or 5 replicas: a single master would lose all metadata with its pod"
                   rule: "!has(self.storage) || !has(self.storage.memory) || !self.storage.memory || has(self.replicas) && self.replicas >= 3"
+              placement:
+                description: The workers among which a file has one home.
+                enum:
+                - cluster
+                - zone
+                type: string
+              podIdentity:
+                description: >-
+                  Grants the EKS Pod Identity of masters and workers to mounts with the option
+                  `podIdentity`. Removing an entry refuses new and changed mounts, and does not
+                  interrupt existing ones. Defaults to none.
+                items:
+                  description: >-
+                    Lets the Datasets of some namespaces use the EKS Pod Identity of masters and
+                    workers for some prefixes.
+                  properties:
+                    namespaces:
+                      description: >-
+                        Names of the namespaces, such as `team-a`. The cluster's own needs an entry,
+                        too.
+                      items:
+                        maxLength: 63
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                        type: string
+                      maxItems: 256
+                      minItems: 1
+                      type: array
+                    uris:
+                      description: >-
+                        Buckets or prefixes, such as `s3://datasets/team-a`. A mount must be at or
+                        below one of them.
+                      items:
+                        maxLength: 1280
+                        pattern: ^s3://[A-Za-z0-9._-]+(/[^?*]*)?$
+                        type: string
+                      maxItems: 64
+                      minItems: 1
+                      type: array
+                    writable:
+                      description: Whether Datasets with `write` may change them. Defaults to false.
+                      type: boolean
+                  required:
+                  - namespaces
+                  - uris
+                  type: object
+                maxItems: 64
+                type: array
               prices:
                 description: >-
                   What the stores charge, for `kubectl forebay usage`. Defaults to the list

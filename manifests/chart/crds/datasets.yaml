@@ -104,7 +104,7 @@ spec:
                     description: "`true` sends unsigned requests, for public buckets."
                     type: boolean
                   secretRef:
-                    description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional); for hf: `HF_TOKEN`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
+                    description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `AZURE_STORAGE_SAS_TOKEN` or `AZURE_CLIENT_SECRET`, `ca.crt` (optional); for hf: `HF_TOKEN`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
                     properties:
                       name:
                         description: Name of the Secret.
@@ -285,7 +285,7 @@ spec:
                           description: "`true` sends unsigned requests, for public buckets."
                           type: boolean
                         secretRef:
-                          description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional); for hf: `HF_TOKEN`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
+                          description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `AZURE_STORAGE_SAS_TOKEN` or `AZURE_CLIENT_SECRET`, `ca.crt` (optional); for hf: `HF_TOKEN`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
                           properties:
                             name:
                               description: Name of the Secret.
@@ -505,7 +505,7 @@ spec:
                           description: "`true` sends unsigned requests, for public buckets. Defaults to `false`. Only for s3, gs, az and hf."
                           x-kubernetes-preserve-unknown-fields: true
                         clientId:
-                          description: "With a ServiceAccount: ID of the application or managed identity that trusts it. Only for az."
+                          description: "With a ServiceAccount or `AZURE_CLIENT_SECRET`: ID of the application or managed identity. Only for az."
                           maxLength: 1024
                           type: string
                           x-kubernetes-validations:
@@ -564,6 +564,13 @@ spec:
                           maximum: 4294967295.0
                           minimum: 0.0
                           type: integer
+                        gkeCluster:
+                          description: "With a ServiceAccount, in place of a provider: this cluster of GKE, `projects/ID/locations/LOCATION/clusters/NAME`. Only for gs."
+                          maxLength: 1024
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be the name of a cloud resource
+                            rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
                         identityProvider:
                           description: "With a ServiceAccount: the provider that trusts it, `projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/NAME`. Only for gs."
                           maxLength: 1024
@@ -581,6 +588,20 @@ spec:
                           - message: must be a duration such as 500ms, 10s or 2m
                             rule: >-
                               self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                        impersonate:
+                          description: "With a ServiceAccount: email address of the Google service account that it acts as. Only for gs."
+                          maxLength: 1024
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be the name of a cloud resource
+                            rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                        impersonationEndpoint:
+                          description: "With `impersonate`: URL of the Service Account Credentials API, if it is not that of Google Cloud. Only for gs."
+                          maxLength: 1024
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be http://host:port or https://host:port, without user and query
+                            rule: self.matches('^https?://[^@?#]+$')
                         kmsKeyName:
                           description: "Key of Cloud KMS for uploads and copies: `projects/P/locations/L/keyRings/R/cryptoKeys/K`. Only for gs."
                           maxLength: 1024
@@ -613,6 +634,9 @@ spec:
                         pathStyle:
                           description: "`true` requests `http://host/bucket/key`, `false` requests `http://bucket.host/key`. Only for s3."
                           x-kubernetes-preserve-unknown-fields: true
+                        podIdentity:
+                          description: "`true` uses the EKS Pod Identity of masters and workers, which `spec.podIdentity` of the CacheCluster must grant. Defaults to `false`. Only for s3."
+                          type: boolean
                         region:
                           description: Region of the bucket. Only for s3.
                           maxLength: 1024
@@ -714,7 +738,7 @@ spec:
                             rule: >-
                               self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
                         tenantId:
-                          description: "With a ServiceAccount: ID of the Microsoft Entra tenant. Only for az."
+                          description: "With a ServiceAccount or `AZURE_CLIENT_SECRET`: ID of the Microsoft Entra tenant. Only for az."
                           maxLength: 1024
                           type: string
                           x-kubernetes-validations:
@@ -764,7 +788,7 @@ spec:
                               description: "`true` sends unsigned requests, for public buckets."
                               type: boolean
                             secretRef:
-                              description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `ca.crt` (optional); for hf: `HF_TOKEN`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
+                              description: "Secret with the credentials, in the namespace of the Dataset. Its keys are, for s3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` (optional), `ca.crt` (optional); for gs: `GOOGLE_SERVICE_ACCOUNT_KEY`, `ca.crt` (optional); for az: `AZURE_STORAGE_ACCOUNT_KEY`, `AZURE_STORAGE_SAS_TOKEN` or `AZURE_CLIENT_SECRET`, `ca.crt` (optional); for hf: `HF_TOKEN`, `ca.crt` (optional). Changes of the Secret take effect without a restart."
                               properties:
                                 name:
                                   description: Name of the Secret.
@@ -809,7 +833,7 @@ spec:
                               description: "`true` sends unsigned requests, for public buckets. Defaults to `false`. Only for s3, gs, az and hf."
                               x-kubernetes-preserve-unknown-fields: true
                             clientId:
-                              description: "With a ServiceAccount: ID of the application or managed identity that trusts it. Only for az."
+                              description: "With a ServiceAccount or `AZURE_CLIENT_SECRET`: ID of the application or managed identity. Only for az."
                               maxLength: 1024
                               type: string
                               x-kubernetes-validations:
@@ -868,6 +892,13 @@ spec:
                               maximum: 4294967295.0
                               minimum: 0.0
                               type: integer
+                            gkeCluster:
+                              description: "With a ServiceAccount, in place of a provider: this cluster of GKE, `projects/ID/locations/LOCATION/clusters/NAME`. Only for gs."
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be the name of a cloud resource
+                                rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
                             identityProvider:
                               description: "With a ServiceAccount: the provider that trusts it, `projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/NAME`. Only for gs."
                               maxLength: 1024
@@ -885,6 +916,20 @@ spec:
                               - message: must be a duration such as 500ms, 10s or 2m
                                 rule: >-
                                   self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
+                            impersonate:
+                              description: "With a ServiceAccount: email address of the Google service account that it acts as. Only for gs."
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be the name of a cloud resource
+                                rule: self.matches('^[A-Za-z0-9._:/@+=,-]+$')
+                            impersonationEndpoint:
+                              description: "With `impersonate`: URL of the Service Account Credentials API, if it is not that of Google Cloud. Only for gs."
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be http://host:port or https://host:port, without user and query
+                                rule: self.matches('^https?://[^@?#]+$')
                             kmsKeyName:
                               description: "Key of Cloud KMS for uploads and copies: `projects/P/locations/L/keyRings/R/cryptoKeys/K`. Only for gs."
                               maxLength: 1024
@@ -917,6 +962,9 @@ spec:
                             pathStyle:
                               description: "`true` requests `http://host/bucket/key`, `false` requests `http://bucket.host/key`. Only for s3."
                               x-kubernetes-preserve-unknown-fields: true
+                            podIdentity:
+                              description: "`true` uses the EKS Pod Identity of masters and workers, which `spec.podIdentity` of the CacheCluster must grant. Defaults to `false`. Only for s3."
+                              type: boolean
                             region:
                               description: Region of the bucket. Only for s3.
                               maxLength: 1024
@@ -1018,7 +1066,7 @@ spec:
                                 rule: >-
                                   self.matches('^([1-9][0-9]{0,10}(ms|s|m|h|d)|([0-9]{1,5}d)?([0-9]{1,5}h)?([0-9]{1,5}(m|min))?([0-9]{1,5}(s|sec))?([0-9]{1,5}ms)?)$') && self.matches('[1-9]')
                             tenantId:
-                              description: "With a ServiceAccount: ID of the Microsoft Entra tenant. Only for az."
+                              description: "With a ServiceAccount or `AZURE_CLIENT_SECRET`: ID of the Microsoft Entra tenant. Only for az."
                               maxLength: 1024
                               type: string
                               x-kubernetes-validations:
@@ -1069,33 +1117,35 @@ spec:
                       x-kubernetes-validations:
                       - message: >-
                           supported options of s3:// are endpoint, region, pathStyle, anonymous,
-                          requesterPays, roleArn, tokenEndpoint, storageClass, sse, sseKmsKeyId, acl,
-                          connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel,
-                          retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests
-                        rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                          requesterPays, roleArn, tokenEndpoint, podIdentity, storageClass, sse, sseKmsKeyId, acl,
+                          connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
+                          listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing,
+                          syncRequests
+                        rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                       - message: >-
                           supported options of gs:// are endpoint, anonymous, identityProvider,
-                          tokenEndpoint, storageClass, kmsKeyName, acl, connectTimeout, requestTimeout, syncTimeout,
-                          idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode,
-                          dirMode, uid, gid, retries, listing, syncRequests
-                        rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                          gkeCluster, impersonate, tokenEndpoint, impersonationEndpoint, storageClass, kmsKeyName,
+                          acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
+                          listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries,
+                          listing, syncRequests
+                        rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.podIdentity) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                       - message: >-
                           supported options of az:// are endpoint, anonymous, account, tenantId,
                           clientId, tokenEndpoint, storageClass, encryptionScope, connectTimeout, requestTimeout,
                           syncTimeout, idleTimeout, connections, retryBudget, links, symlinks, fileMode,
                           dirMode, uid, gid, retries, listing, syncRequests
-                        rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.user))"
+                        rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.podIdentity) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.user))"
                       - message: >-
                           supported options of hdfs:// are user, requestTimeout, syncTimeout,
                           idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode,
                           uid, gid, retries, syncRequests
-                        rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.listing) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
+                        rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.listing) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
                       - message: supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid
-                        rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retryBudget) || has(self.options.retries) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                        rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retryBudget) || has(self.options.retries) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                       - message: >-
                           supported options of hf:// are endpoint, anonymous, connectTimeout,
                           requestTimeout, idleTimeout, connections, retryBudget, fileMode, dirMode, uid, gid, retries
-                        rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.links) || has(self.options.symlinks) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                        rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.links) || has(self.options.symlinks) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                       - message: "fileMode, dirMode, uid, gid and syncTimeout apply to both stores: set them in the options of the mount"
                         rule: "!has(self.options) || !(has(self.options.fileMode) || has(self.options.dirMode) || has(self.options.uid) || has(self.options.gid) || has(self.options.syncTimeout))"
                       - message: "a hub cannot be a secondary store: give it a mount of its own"
@@ -1147,33 +1197,35 @@ spec:
                   x-kubernetes-validations:
                   - message: >-
                       supported options of s3:// are endpoint, region, pathStyle, anonymous,
-                      requesterPays, roleArn, tokenEndpoint, storageClass, sse, sseKmsKeyId, acl,
-                      connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel,
-                      retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests
-                    rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                      requesterPays, roleArn, tokenEndpoint, podIdentity, storageClass, sse, sseKmsKeyId, acl,
+                      connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
+                      listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing,
+                      syncRequests
+                    rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                   - message: >-
                       supported options of gs:// are endpoint, anonymous, identityProvider,
-                      tokenEndpoint, storageClass, kmsKeyName, acl, connectTimeout, requestTimeout, syncTimeout,
-                      idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode,
-                      dirMode, uid, gid, retries, listing, syncRequests
-                    rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                      gkeCluster, impersonate, tokenEndpoint, impersonationEndpoint, storageClass, kmsKeyName,
+                      acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
+                      listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries,
+                      listing, syncRequests
+                    rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.podIdentity) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                   - message: >-
                       supported options of az:// are endpoint, anonymous, account, tenantId,
                       clientId, tokenEndpoint, storageClass, encryptionScope, connectTimeout, requestTimeout,
                       syncTimeout, idleTimeout, connections, retryBudget, links, symlinks, fileMode,
                       dirMode, uid, gid, retries, listing, syncRequests
-                    rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.user))"
+                    rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.podIdentity) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.user))"
                   - message: >-
                       supported options of hdfs:// are user, requestTimeout, syncTimeout,
                       idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode,
                       uid, gid, retries, syncRequests
-                    rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.listing) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
+                    rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.listing) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
                   - message: supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid
-                    rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retryBudget) || has(self.options.retries) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                    rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retryBudget) || has(self.options.retries) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                   - message: >-
                       supported options of hf:// are endpoint, anonymous, connectTimeout,
                       requestTimeout, idleTimeout, connections, retryBudget, fileMode, dirMode, uid, gid, retries
-                    rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.links) || has(self.options.symlinks) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
+                    rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.links) || has(self.options.symlinks) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                   - message: can have only one of auth and secretRef
                     rule: "!has(self.auth) || !has(self.secretRef)"
                   - message: "events must match uri: sqs is for s3://, pubsub for gs:// and azureQueue for az://"

@@ -659,6 +659,8 @@ spec:
               fieldPath: status.podIP
         - name: FOREBAY_OPERATOR_PRIORITY_CLASS
           value: {{ toJson .Values.cachePriorityClassName }}
+        - name: FOREBAY_OPERATOR_ARCHITECTURE
+          value: {{ toJson .Values.architecture }}
         image: {{ toJson .Values.image }}
         livenessProbe:
           httpGet:
@@ -804,7 +806,8 @@ spec:
     message: 'a mount can have only one of auth, secretRef and the option anonymous:
       true'
   - expression: has(object.spec.auth) || variables.mounts.all(m, m.hasAuth || m.uri.matches('^((hdfs|pvc|hf)://|scratch:)')
-      || m.options.?anonymous.orValue(false) in variables.isTrue)
+      || m.options.?anonymous.orValue(false) in variables.isTrue || m.options.?podIdentity.orValue(false)
+      in variables.isTrue)
     message: each bucket requires auth, in its mount or for the whole Dataset
   variables:
   - expression: '(object.spec.mounts.map(m, dyn(m)) + dyn(object.spec.mounts).filter(m,
@@ -865,7 +868,9 @@ spec:
       dyn(s[0].uri), dyn(s[1]), dyn(s[0].?options.?endpoint.orValue('''')), dyn(s[0].?options.?region.orValue('''')),
       dyn(s[0].?options.?account.orValue('''')), dyn(s[0].?options.?tokenEndpoint.orValue('''')),
       dyn(s[0].?options.?roleArn.orValue('''')), dyn(s[0].?options.?identityProvider.orValue('''')),
-      dyn(s[0].?options.?tenantId.orValue('''')), dyn(s[0].?options.?clientId.orValue(''''))]))'
+      dyn(s[0].?options.?gkeCluster.orValue('''')), dyn(s[0].?options.?impersonate.orValue('''')),
+      dyn(s[0].?options.?impersonationEndpoint.orValue('''')), dyn(s[0].?options.?tenantId.orValue('''')),
+      dyn(s[0].?options.?clientId.orValue(''''))]))'
     name: uses
   - expression: variables.uses[0].filter(s, oldObject == null || !(s in variables.uses[1]))
     name: newUses
