@@ -53,10 +53,10 @@ spec: {mounts: [{uri: "s3://bucket/a b/year=2026/a@b//ü", secretRef: {name: s}}
 refused: "spec.mounts[0].options.secretAccessKey: unknown field"
 spec: {mounts: [{uri: s3://a, secretRef: {name: s}, options: {secretAccessKey: abc}}]}
 ---
-refused: "spec.mounts[0]: supported options of s3:// are endpoint, region, pathStyle, anonymous, requesterPays, roleArn, tokenEndpoint, storageClass, sse, sseKmsKeyId, acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests"
+refused: "spec.mounts[0]: supported options of s3:// are endpoint, region, pathStyle, anonymous, requesterPays, roleArn, tokenEndpoint, podIdentity, storageClass, sse, sseKmsKeyId, acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests"
 spec: {mounts: [{uri: s3://a, secretRef: {name: s}, options: {account: abc}}]}
 ---
-refused: "spec.mounts[0]: supported options of gs:// are endpoint, anonymous, identityProvider, tokenEndpoint, storageClass, kmsKeyName, acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests"
+refused: "spec.mounts[0]: supported options of gs:// are endpoint, anonymous, identityProvider, gkeCluster, impersonate, tokenEndpoint, impersonationEndpoint, storageClass, kmsKeyName, acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests"
 spec: {mounts: [{uri: gs://a, secretRef: {name: s}, options: {region: eu}}]}
 ---
 refused: "spec.mounts[0]: supported options of az:// are endpoint, anonymous, account, tenantId, clientId, tokenEndpoint, storageClass, encryptionScope, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests"

@@ -546,7 +546,7 @@ fn the_identity_of_the_cluster_is_used_only_where_it_is_granted() {
     }
     let granted = || json!({"uri": "s3://b/team"});
     let mut writing = case(granted(), "ns");
-    writing.dataset.spec.write = serde_json::from_value(json!({})).unwrap();
+    writing.dataset.spec.write = serde_json::from_value(json!({"mode": "through"})).unwrap();
     let elsewhere = json!({"podIdentity": true, "endpoint": "https://thief"});
     let other = json!({"uri": "s3://b/other", "options": {"podIdentity": true}});
     let refusals = vec![
