@@ -39,7 +39,8 @@ pub(super) fn leased_stat(fs: &Fs<BackingFile>, attr: &Attr, valid: Duration) ->
 /// Counts a failure and replies with its errno.
 pub(super) fn fail(fs: &Fs<BackingFile>, op: Op, failure: &Failure, reply: Reply) {
     fs.metrics.failed(failure.errno);
-    if failure.errno == libc::EIO {
+    // A store may refuse a rename or a deletion although it allows writes, and only the message says why.
+    if failure.errno == libc::EIO || failure.errno == libc::EACCES && matches!(op, Op::Other) {
         tracing::warn!(?op, %failure, "request failed");
     } else {
         tracing::debug!(?op, %failure, errno = failure.errno, "request failed");
