@@ -296,12 +296,7 @@ impl Engine {
             return Ok(Ensured::NotCached);
         }
         if let Some(file) = leased.file().filter(|_| range.end > model::MIN_HEADER) {
-            let find = || self.tensors_of(file, &leased.file_ref);
-            let tensors = if model::has_signature(file) {
-                *leased.tensors.get_or_init(find).await
-            } else {
-                find().await
-            };
+            let tensors = self.tensors_of(file, &leased).await;
             let is_model_read = tensors.is_some_and(|start| range.end > start);
             if is_model_read || file.treatment().has_footer {
                 leased
@@ -322,9 +317,12 @@ impl Engine {
             .end
             .min(leased.file_ref.size())
             .saturating_sub(range.start);
-        let ensured = fill.ensure(range, Access::LOCAL).await?;
+        let ensured = fill.ensure(range.clone(), Access::LOCAL).await?;
         match ensured {
-            Ensured::Present => self.sources.count_read(leased.file_ref.mount, length),
+            Ensured::Present => {
+                leased.signature.note_read(&range);
+                self.sources.count_read(leased.file_ref.mount, length);
+            }
             Ensured::NotCached => self.filler.note_bypass(&leased.file_ref),
         }
         Ok(ensured)

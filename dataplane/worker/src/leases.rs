@@ -1,6 +1,9 @@
 //! The leases that readers on this node hold.
 
-use crate::fill::{FillHandle, Filler};
+use crate::{
+    fill::{FillHandle, Filler},
+    model::Signature,
+};
 use forebay_cache::{CachedFile, Lease};
 use forebay_client::{LeaseEvent, LeaseId};
 use forebay_types::{FileId, FileRef};
@@ -33,8 +36,7 @@ pub(crate) struct LeasedFile {
     fill: OnceLock<FillHandle>,
     /// Ends when the file is closed.
     pub(crate) prefetch: OnceLock<Option<AbortOnDropHandle<()>>>,
-    /// Where the tensors start, if it is a model.
-    pub(crate) tensors: tokio::sync::OnceCell<Option<u64>>,
+    pub(crate) signature: Signature,
 }
 
 impl LeasedFile {
@@ -49,7 +51,7 @@ impl LeasedFile {
             lease,
             file_ref: Arc::new(file_ref),
             owner,
-            tensors: tokio::sync::OnceCell::new(),
+            signature: Signature::default(),
             fill: fill.map(OnceLock::from).unwrap_or_default(),
             prefetch: prefetch.map(Some).map(OnceLock::from).unwrap_or_default(),
         }

@@ -1,9 +1,16 @@
 //! Recognizes the file of a model, and where its tensors start. Programs that only inspect a model read less than that.
 
-use crate::engine::Engine;
+use crate::{engine::Engine, leases::LeasedFile};
 use forebay_cache::CachedFile;
 use forebay_types::{FileRef, caching::Prefetch};
-use std::sync::Arc;
+use std::{
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+};
+use tokio::sync::OnceCell;
 
 /// Bytes that count as the header of any model, with what the kernel reads ahead of it.
 pub(crate) const MIN_HEADER: u64 = 2 << 20;
@@ -26,35 +33,50 @@ fn header_end(start: &[u8], size: u64) -> Option<u64> {
     }
 }
 
+/// What the first bytes of an open file say.
+#[derive(Default)]
+pub(crate) struct Signature {
+    /// A reader gets them before their page counts as cached.
+    was_read: AtomicBool,
+    tensors: OnceCell<Option<u64>>,
+}
+
+impl Signature {
+    /// Notes that a range is in the cached file.
+    pub(crate) fn note_read(&self, range: &Range<u64>) {
+        if range.start == 0 && range.end >= SIGNATURE {
+            self.was_read.store(true, Relaxed);
+        }
+    }
+}
+
 impl Engine {
     /// Where the tensors start, if a file is a model and no rule sets its `prefetch`. Without its first bytes, the suffix decides.
     pub(crate) async fn tensors_of(
         &self,
         file: &Arc<CachedFile>,
-        file_ref: &FileRef,
+        leased: &LeasedFile,
     ) -> Option<u64> {
-        let view = self.sources.view();
-        let rule = view
-            .settings
-            .get(&file_ref.mount)
-            .and_then(|it| it.rule(&file_ref.key, file.size()));
-        if rule.is_some_and(|rule| rule.prefetch.is_some()) {
-            return None;
+        let by_suffix =
+            || (file.treatment().prefetch == Prefetch::AfterHeader).then_some(MIN_HEADER);
+        let Signature { was_read, tensors } = &leased.signature;
+        if !was_read.load(Relaxed) && !file.absent(0..SIGNATURE).is_empty() {
+            return by_suffix();
         }
-        let by_suffix = (file.treatment().prefetch == Prefetch::AfterHeader).then_some(MIN_HEADER);
-        if !has_signature(file) {
-            return by_suffix;
-        }
-        let start = self.filler.read_cached(file, 0..SIGNATURE).await;
-        start
-            .and_then(|start| header_end(&start, file.size()))
-            .or(by_suffix)
+        let find = async || {
+            let FileRef { mount, key, .. } = &*leased.file_ref;
+            let settings = self.sources.view().settings.get(mount).cloned();
+            let rule = settings.as_ref().and_then(|it| it.rule(key, file.size()));
+            if rule.is_some_and(|rule| rule.prefetch.is_some()) {
+                return None;
+            }
+            let start = self.filler.read_cached(file, 0..SIGNATURE).await;
+            start
+                .and_then(|start| header_end(&start, file.size()))
+                .or_else(by_suffix)
+        };
+        *tensors.get_or_init(find).await
     }
-}
-
-/// Whether the bytes that identify a model are cached.
-pub(crate) fn has_signature(file: &CachedFile) -> bool {
-    file.absent(0..SIGNATURE).is_empty()
 }
 
 #[cfg(test)]

@@ -185,6 +185,7 @@ fn models_are_known_by_their_first_bytes() {
     let _local = world.local("1GiB", &[]);
     let mut trainer = Program::start(&world.mount_point());
     trainer.run("gguf = open('m.gguf', 'rb'); gguf.read(4); gguf.seek(9 << 20); gguf.read(1)");
+    assert_eq!(world.server.stats().bytes, 2 * MIB);
     trainer.run("blob = open('blob', 'rb'); blob.read(8); blob.seek(50 << 20); blob.read(1)");
     eventually("the blob is loaded", PATIENCE, || {
         world.server.stats().bytes >= 102 * MIB
