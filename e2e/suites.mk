@@ -27,7 +27,7 @@ endef
 story: test-build tool-kubernetes
 	e2e/cluster/build.sh oldest
 	KUBERNETES_BIN=$(CACHE)/kubernetes $(IGNORED) --test it oldest::
-	KUBERNETES=oldest $(SCENARIOS) --only story --only examples --only locality
+	KUBERNETES=oldest $(SCENARIOS) --only story --only examples --only tutorial --only locality
 
 # The operator against a real API server without nodes.
 operator-tests: test-build tool-kubernetes

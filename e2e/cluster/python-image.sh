@@ -1,6 +1,6 @@
 #!/bin/bash
 # python-image.sh NAME:TAG OUT.tar: stands in for the public image of that name, without a daemon: this machine's python3
-# with its standard library; unless it is slim, also a shell, and either pip and git, or boto3, or Java and Spark, or PyTorch.
+# with its standard library and a shell; unless it is slim, also either pip and git, or boto3, or Java and Spark, or PyTorch.
 # spark-forebay also has the jar that FOREBAY_JAR names.
 set -euo pipefail
 . "$(dirname "$0")/env.sh"
@@ -15,10 +15,8 @@ rm -rf "$t"/lib/{test,idlelib,lib2to3,tkinter,site-packages,dist-packages,config
 find "$t/lib" -name __pycache__ -prune -exec rm -rf {} +
 files=("$t/lib=$lib") programs=("$python") linked=("$t"/lib/lib-dynload/*.so) links="$python:/usr/bin/python3"
 entry='["python3"]' site=$(python3 -c 'import site, sys; print(site.getsitepackages([sys.base_prefix])[0])')
-if [[ $1 != *-slim ]]; then
-  files+=("$(command -v busybox)=/bin/busybox")
-  links+=" /bin/busybox:/usr/bin/env $(busybox --list | sed 's#.*#/bin/busybox:/bin/&#')"
-fi
+files+=("$(command -v busybox)=/bin/busybox")
+links+=" /bin/busybox:/usr/bin/env $(busybox --list | sed 's#.*#/bin/busybox:/bin/&#')"
 case $1 in
   *-slim) ;;
   *boto3*) "$K/build.sh" boto3; files+=("$BIN/boto3/.=$site") ;;

@@ -42,6 +42,7 @@ mod story;
 mod taints;
 mod tenants;
 mod training;
+mod tutorial;
 mod upgrade;
 mod volumes;
 mod warmup;
@@ -191,6 +192,12 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         claim: "the examples of training and Spark run as they are written",
         shares: false,
         run: examples::run,
+    },
+    Scenario {
+        name: "tutorial",
+        claim: "the commands of the tutorial print what it shows",
+        shares: false,
+        run: tutorial::run,
     },
     Scenario {
         name: "edits",
