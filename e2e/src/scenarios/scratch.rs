@@ -19,7 +19,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     trial.ready("default", "stage")?;
     let workers = "daemonset/default-worker-default";
     kubectl.run(&["rollout", "status", workers, "--timeout=120s"])?;
-    spark(trial, "write")?;
+    spark(trial, "write", 2)?;
 
     kubectl.run(&["cordon", leaves])?;
     let complete = "jsonpath={.status.drains[0].complete}=true";
@@ -43,7 +43,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     let lost = ["get", "dataset/stage", "-o", "jsonpath={.status.lostFiles}"];
     ensure!(kubectl.run(&lost)? == "1", "not only the late file is lost");
 
-    spark(trial, "read")?;
+    spark(trial, "read", 1)?;
     let said = trial.script("stage", &stays, "cat /data/late 2>&1 || rm /data/late")?;
     ensure!(said.contains("timed out"), "{said}");
     trial.degraded("stage", "Healthy")?;
@@ -55,10 +55,11 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
 }
 
 /// Runs the Job of the example for locality with another script and claim.
-fn spark(trial: &Trial, action: &str) -> anyhow::Result<()> {
+fn spark(trial: &Trial, action: &str, executors: u32) -> anyhow::Result<()> {
     let adapt = |text: &str| {
         text.replace("forebay://events/", action)
             .replace("events", "stage")
+            .replace("instances=2", &format!("instances={executors}"))
             .replace(", readOnly: true", "")
     };
     let files = serde_json::json!({
