@@ -35,6 +35,11 @@ pub(super) async fn check(dialer: &Dialer, args: &DoctorArgs) -> Result<Vec<Find
     let pruned = fs::read_to_string("/etc/updatedb.conf");
     findings.extend(pruned.ok().and_then(|config| updatedb(&config)));
     for mount in &mounts {
+        if mount.options.get("listing").is_some_and(|it| it == "false") {
+            let text = "cannot be checked with listing=false: mount it, and read a file";
+            findings.push(finding(&mount.uri, Verdict::Warning, text));
+            continue;
+        }
         let reading = store(mount).await;
         let is_reachable = reading.verdict != Verdict::Problem;
         findings.push(reading);

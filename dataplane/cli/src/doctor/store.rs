@@ -88,7 +88,10 @@ fn meaning(feature: Feature) -> Meaning {
         Feature::Copies => (
             "copies",
             "objects and directories are copied and renamed",
-            (Problem, "renames fail"),
+            (
+                Problem,
+                "renames fail, or leave the old name, as a retention of the bucket may demand",
+            ),
             "s3:GetObject and s3:PutObject",
         ),
         Feature::PartCopies => (
@@ -104,7 +107,7 @@ fn meaning(feature: Feature) -> Meaning {
                 Warning,
                 "S3 clients cannot list their uploads through the gateway, or cannot upload at all",
             ),
-            "s3:ListMultipartUploadParts and s3:ListBucketMultipartUploads",
+            "s3:ListMultipartUploadParts, s3:ListBucketMultipartUploads and s3:AbortMultipartUpload",
         ),
         Feature::Tags => (
             "tags",
@@ -120,9 +123,9 @@ fn meaning(feature: Feature) -> Meaning {
             "a frozen mount reads replaced objects; the bucket also keeps what this trial has deleted",
             (
                 Warning,
-                "a frozen file that is replaced is readable only where it is cached, unless the bucket has versioning",
+                "a frozen file that is replaced is readable only where it is cached; turn on versioning, and allow listing and reading versions (in S3, s3:ListBucketVersions and s3:GetObjectVersion)",
             ),
-            "s3:GetObjectVersion and s3:ListBucketVersions",
+            "",
         ),
     };
     Meaning {
@@ -155,7 +158,10 @@ pub(super) async fn check(mount: &MountSpec) -> Vec<Finding> {
         }
     }
     if let Err(error) = within_time(trial.clean_up()).await {
-        let text = format!("delete {place} manually: {}", chain(&error));
+        let text = format!(
+            "delete {place} yourself, once permissions and retention allow it: {}",
+            chain(&error)
+        );
         findings.push(finding("clean-up", Verdict::Problem, text));
     }
     findings
@@ -176,11 +182,18 @@ fn judge(feature: Feature, uri: &str, place: &str, result: Result<(), Error>) ->
     let Err(error) = result else {
         return finding(name, Verdict::Ok, works);
     };
-    let mut text = format!("{consequence}: {}", chain(&error).replace(place, ""));
-    // A refusal to list versions looks like a bucket without any.
-    let may_be_denied = error.code == Code::PermissionDenied || feature == Feature::Versions;
-    if may_be_denied && uri.starts_with("s3://") && !permissions.is_empty() {
-        text = format!("{text}; this needs {permissions}");
-    }
+    let cause = chain(&error).replace(place, "");
+    let text = match error.code {
+        Code::NameTooLong => "cannot be tried: use a shorter URI".to_owned(),
+        // The advice of the store's client is about reads and writes in general.
+        Code::PermissionDenied if uri.starts_with("s3://") && !permissions.is_empty() => {
+            let refusal = cause.split(": the credentials need").next();
+            format!(
+                "{consequence}: check the permissions {permissions} ({})",
+                refusal.unwrap_or_default()
+            )
+        }
+        _ => format!("{consequence}: {cause}"),
+    };
     finding(name, verdict, text)
 }

@@ -12,7 +12,7 @@ use crate::{
     error::Result,
     object::conditions::{MAX_SMALL, PROBE_AFTER},
     under_store::{Depth, UnderStore},
-    writer::{Limits, PART_SIZE, Precondition, StoreWriter},
+    writer::{Limits, PART_SIZE, Precondition, StoreWriter, Upload},
 };
 use Precondition::{Absent, Version};
 use bytes::Bytes;
@@ -27,6 +27,23 @@ pub(super) async fn put(
 ) -> Result<Fingerprint> {
     let object = NewObject::new(key.as_bytes(), content.into(), &condition);
     Ok(writer.put(object).await?.content)
+}
+
+/// Runs the steps of an upload, and aborts it if they fail.
+pub(super) async fn or_abort<T>(
+    writer: &dyn StoreWriter,
+    upload: &Upload,
+    steps: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let mut result = steps.await;
+    if let Err(error) = &mut result
+        && writer.abort_upload(upload).await.is_err()
+    {
+        error
+            .message
+            .insert_str(0, "an incomplete upload stays in the store; ");
+    }
+    result
 }
 
 /// Fails unless a change was refused because the object is another one.
@@ -75,11 +92,11 @@ pub(super) async fn large_parts(store: &dyn UnderStore, writer: &dyn StoreWriter
     let key = b"large-parts";
     let upload = writer.create_upload(key, PropertiesFrom::Replaced).await?;
     let content = PartContent::Sent(Content::Large(&Pieces));
-    let parts = [writer.upload_part(&upload, 1, content).await?];
-    let version = writer
-        .complete_upload(&upload, &parts, Some(&Absent))
-        .await?
-        .version;
+    let store_it = async {
+        let parts = [writer.upload_part(&upload, 1, content).await?];
+        writer.complete_upload(&upload, &parts, Some(&Absent)).await
+    };
+    let version = or_abort(writer, &upload, store_it).await?.version;
     let bytes = crate::same_bytes::read_part(store, key, &version, 0).await?;
     writer.delete(key, Deletion::Only(&version)).await?;
     let sent = [0, 1, 2].map(|byte| vec![byte; 3 << 20]).concat();
@@ -135,26 +152,29 @@ pub(super) async fn uploads(store: &dyn UnderStore, writer: &dyn StoreWriter) ->
     let content = |number: u8, size: u64| Bytes::from(vec![number; size as usize]);
     let start = || writer.create_upload(key.as_bytes(), PropertiesFrom::Replaced);
     let upload = start().await?;
-    let last = writer.upload_part(&upload, 2, content(2, 70_000).into());
-    let first = writer.upload_part(&upload, 1, content(1, PART_SIZE).into());
-    let (last, first) = futures::try_join!(last, first)?;
-    let (mut nothing, _) = listed(store, "written/", Depth::Recursive).await?;
-    // A file system has the directory of the upload, which a union lists as a marker.
-    nothing.retain(|object| object.key != "written/in/");
-    same(&nothing, &[], "an upload shows only when it is complete")?;
-    let parts = [first, last];
-    let finished = writer
-        .complete_upload(&upload, &parts, Some(&Absent))
-        .await?
-        .version;
+    let store_it = async {
+        let last = writer.upload_part(&upload, 2, content(2, 70_000).into());
+        let first = writer.upload_part(&upload, 1, content(1, PART_SIZE).into());
+        let (last, first) = futures::try_join!(last, first)?;
+        let (mut nothing, _) = listed(store, "written/", Depth::Recursive).await?;
+        // A file system has the directory of the upload, which a union lists as a marker.
+        nothing.retain(|object| object.key != "written/in/");
+        same(&nothing, &[], "an upload shows only when it is complete")?;
+        writer
+            .complete_upload(&upload, &[first, last], Some(&Absent))
+            .await
+    };
+    let finished = or_abort(writer, &upload, store_it).await?.version;
     let bytes = [content(1, PART_SIZE), content(2, 70_000)].concat();
     written(store, key, &finished, &bytes).await?;
     let upload = start().await?;
-    let parts = [writer.upload_part(&upload, 1, content(3, 5).into()).await?];
-    refused(writer.complete_upload(&upload, &parts, Some(&Absent)).await)?;
-    for _ in 0..2 {
-        writer.abort_upload(&upload).await?;
-    }
+    let give_up = async {
+        let parts = [writer.upload_part(&upload, 1, content(3, 5).into()).await?];
+        refused(writer.complete_upload(&upload, &parts, Some(&Absent)).await)?;
+        writer.abort_upload(&upload).await
+    };
+    or_abort(writer, &upload, give_up).await?;
+    writer.abort_upload(&upload).await?;
     written(store, key, &finished, &bytes).await
 }
 

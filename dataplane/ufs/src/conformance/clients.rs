@@ -2,6 +2,7 @@
 
 use super::{
     Pieces,
+    changes::or_abort,
     verdict::{fails, require, same},
 };
 use crate::{
@@ -60,29 +61,32 @@ pub(super) async fn parts(store: &dyn UnderStore, writer: &dyn StoreWriter) -> R
         started.map(|started| Upload::with_id(key, &started.id))
     };
     let upload = &start().await?;
-    let last = Content::Whole(Bytes::from_static(b"end"));
-    let mut named = Vec::new();
-    for (number, content) in [(7, last), (2, Content::Large(&Pieces))] {
-        let part = writer.upload_part(upload, number, PartContent::Sent(content));
-        named.insert(0, part.await?);
-    }
-    match writer.list_parts(upload).await {
-        Err(error) if error.code == Code::Unsupported => {}
-        parts => {
-            let parts = parts?
-                .into_iter()
-                .map(|part| ((part.number, part.etag), part.size));
-            let expected = named.iter().map(|part| (part.number, part.etag.clone()));
-            require(
-                parts.eq(expected.zip([9 << 20, 3])),
-                "the parts of an upload are listed",
-            )?;
-            let uploads = writer.list_uploads(key).await?;
-            let keys: Vec<_> = uploads.iter().map(|upload| &upload.key[..]).collect();
-            same(&keys, &[key], "an incomplete upload is listed")?;
+    let store_it = async {
+        let last = Content::Whole(Bytes::from_static(b"end"));
+        let mut named = Vec::new();
+        for (number, content) in [(7, last), (2, Content::Large(&Pieces))] {
+            let part = writer.upload_part(upload, number, PartContent::Sent(content));
+            named.insert(0, part.await?);
         }
-    }
-    let made = writer.complete_upload(upload, &named, None).await?.version;
+        match writer.list_parts(upload).await {
+            Err(error) if error.code == Code::Unsupported => {}
+            parts => {
+                let parts = parts?
+                    .into_iter()
+                    .map(|part| ((part.number, part.etag), part.size));
+                let expected = named.iter().map(|part| (part.number, part.etag.clone()));
+                require(
+                    parts.eq(expected.zip([9 << 20, 3])),
+                    "the parts of an upload are listed",
+                )?;
+                let uploads = writer.list_uploads(key).await?;
+                let keys: Vec<_> = uploads.iter().map(|upload| &upload.key[..]).collect();
+                same(&keys, &[key], "an incomplete upload is listed")?;
+            }
+        }
+        writer.complete_upload(upload, &named, None).await
+    };
+    let made = or_abort(writer, upload, store_it).await?.version;
     same(
         &made.size,
         &((9 << 20) + 3),

@@ -11,7 +11,7 @@ use crate::{
     under_store::{Depth, UnderStore},
     writer::{
         Checksum, CopySource, Deletion, Leftovers, PROBE_PREFIX, PartContent, Precondition,
-        PropertiesFrom, Property, StoreWriter, Upload, unable, writer_for_gateway, writer_of,
+        PropertiesFrom, Property, StoreWriter, unable, writer_for_gateway, writer_of,
     },
 };
 use bytes::Bytes;
@@ -167,13 +167,6 @@ impl Trial {
     pub async fn clean_up(&self) -> Result<()> {
         let store = &*self.store;
         let writer = writer_of(store)?;
-        // Without the permission to list them, only a failed check leaves one.
-        let uploads = writer.list_uploads(self.prefix.as_bytes()).await;
-        for upload in uploads.unwrap_or_default() {
-            writer
-                .abort_upload(&Upload::with_id(&upload.key, &upload.id))
-                .await?;
-        }
         // A key can hide others, as `a` hides `a/b` in MinIO.
         for _ in 0..3 {
             let (objects, _) = listing::listed(store, &self.prefix, Depth::Recursive).await?;
@@ -216,10 +209,7 @@ async fn checksums(store: &dyn UnderStore, writer: &dyn StoreWriter) -> Result<(
     let bucket = bucket_of(store).ok_or_else(|| unable("verify checksums"))?;
     match bucket.cheapest_checksum().await {
         Checksum::Md5 => bucket.require_md5_check().await,
-        Checksum::Header | Checksum::Trailer => {
-            changes::uploads(store, writer).await?;
-            changes::large_parts(store, writer).await
-        }
+        Checksum::Header | Checksum::Trailer => changes::large_parts(store, writer).await,
     }
 }
 
@@ -236,21 +226,24 @@ async fn part_copies(store: &dyn UnderStore, writer: &dyn StoreWriter) -> Result
         range: 0..old.size,
     };
     let end = Bytes::from_static(b"end");
-    let parts = [
-        writer.upload_part(&upload, 1, unchanged).await?,
-        writer.upload_part(&upload, 2, end.clone().into()).await?,
-    ];
-    let listed = writer.list_parts(&upload).await?;
-    let sizes: Vec<_> = listed.iter().map(|part| part.size).collect();
-    same(
-        &sizes,
-        &[old.size, 3],
-        "a copied part is listed with its size",
-    )?;
-    let condition = Precondition::Version(old);
-    let new = writer
-        .complete_upload(&upload, &parts, Some(&condition))
-        .await?;
+    let store_it = async {
+        let parts = [
+            writer.upload_part(&upload, 1, unchanged).await?,
+            writer.upload_part(&upload, 2, end.clone().into()).await?,
+        ];
+        let listed = writer.list_parts(&upload).await?;
+        let sizes: Vec<_> = listed.iter().map(|part| part.size).collect();
+        same(
+            &sizes,
+            &[old.size, 3],
+            "a copied part is listed with its size",
+        )?;
+        let condition = Precondition::Version(old.clone());
+        writer
+            .complete_upload(&upload, &parts, Some(&condition))
+            .await
+    };
+    let new = changes::or_abort(writer, &upload, store_it).await?;
     changes::written(store, key, &new.version, [content, end].concat()).await
 }
 
