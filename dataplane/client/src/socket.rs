@@ -13,7 +13,7 @@ use crate::{
 };
 use backon::{BackoffBuilder, Retryable};
 use forebay_proto::v1::{
-    LocalRequest, LocalResponse, LocalReuse, LocalWrites, local_request::Call,
+    LocalIdentify, LocalRequest, LocalResponse, LocalReuse, LocalWrites, local_request::Call,
 };
 use forebay_types::{Code, object::Receipt};
 use parking_lot::Mutex;
@@ -75,6 +75,8 @@ struct Connection {
     leases: HashSet<u64>,
     /// Each worker is told that programs may write.
     is_writable: bool,
+    /// An open has timed out, and the worker has sent nothing since. Readers do not wait for it.
+    is_silent: bool,
 }
 
 impl SocketWorker {
@@ -175,6 +177,7 @@ impl SocketWorker {
         let mut connection = self.connection.lock();
         connection.socket = Some(socket.clone());
         connection.epoch = connection.epoch.wrapping_add(1);
+        connection.is_silent = false;
         if connection.is_writable {
             self.tell(socket.clone(), Call::Writes(LocalWrites {}));
         }
@@ -231,6 +234,7 @@ impl SocketWorker {
     fn deliver(&self, answer: LocalResponse, fd: Option<OwnedFd>) {
         let (waiting, lease) = {
             let mut connection = self.connection.lock();
+            connection.is_silent = false;
             let lease = Some(answer.lease).filter(|lease| *lease != 0);
             connection.leases.extend(lease);
             (connection.waiting.remove(&answer.id), lease)
@@ -284,7 +288,25 @@ impl SocketWorker {
         )
     }
 
-    /// Sends a call that has no response.
+    fn require_responsive(&self) -> Result<()> {
+        if self.connection.lock().is_silent {
+            return Err(self.failed("not responding"));
+        }
+        Ok(())
+    }
+
+    /// The error of an open that has timed out. Asks the worker a question that it answers at once if only that open is stuck.
+    fn fell_silent(&self) -> Error {
+        let mut connection = self.connection.lock();
+        if let Some(socket) = connection.socket.clone().filter(|_| !connection.is_silent) {
+            tracing::warn!(path = %self.path.display(), "the worker of this node does not respond: reading from other nodes until it does");
+            connection.is_silent = true;
+            self.tell(socket, Call::Identify(LocalIdentify {}));
+        }
+        self.failed("not responding")
+    }
+
+    /// Sends a call whose response does not matter.
     fn tell(&self, socket: Arc<Socket>, call: Call) {
         let packet = LocalRequest {
             id: u64::MAX,

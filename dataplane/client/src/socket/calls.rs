@@ -47,6 +47,7 @@ impl LocalWorker for SocketWorker {
     }
 
     async fn open_or_refer(&self, file: &FileRef) -> Result<Opened> {
+        self.require_responsive()?;
         self.ask_to_open(Call::Open(LocalOpen {
             file: Some(file.clone().into()),
             may_stream: true,
@@ -60,6 +61,7 @@ impl LocalWorker for SocketWorker {
     }
 
     async fn open_tagged(&self, id: FileId, tag: Tag) -> Result<LocalFile> {
+        self.require_responsive()?;
         self.open_by(Call::OpenTagged(LocalTagged {
             file: Some(id.into()),
             tag: tag.0.get(),
@@ -331,7 +333,7 @@ impl SocketWorker {
     async fn ask_to_open(&self, call: Call) -> Result<Opened> {
         let epoch = self.connection.lock().epoch;
         let answer = timeout(OPEN, self.call(call, None)).await;
-        let (response, fd) = answer.map_err(|_| self.failed("not responding"))??;
+        let (response, fd) = answer.map_err(|_| self.fell_silent())??;
         if let Some(homes) = response.homes {
             let homes = Homes::try_from(homes).map_err(|why| self.failed(&why))?;
             return Ok(Opened::Elsewhere(homes));

@@ -3,12 +3,15 @@
 use super::{Cluster, MIB, Object, fill, read};
 use crate::world::{World, eventually};
 use forebay_testkit::{cache_nodes::Hardware, process::Forebay};
-use rustix::fs::{Advice, fadvise};
+use rustix::{
+    fs::{Advice, fadvise},
+    process::Signal,
+};
 use std::{
     fs::{self, File},
     io::Read as _,
     os::unix::fs::FileExt as _,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 const PATIENCE: Duration = Duration::from_mins(1);
@@ -185,4 +188,22 @@ fn an_announced_file_that_is_replaced_has_its_new_bytes() {
         fs::metadata(&path).is_ok_and(|it| it.len() == 3)
     });
     assert_eq!(fs::read(&path).unwrap(), b"new");
+}
+
+#[test]
+fn readers_wait_only_once_for_a_stopped_worker_of_their_node() {
+    let (cluster, files) = full_with(40, 110_000);
+    let node = &cluster.cache.nodes[0];
+    node.worker.signal(Signal::STOP);
+    let started = Instant::now();
+    let in_time = files.iter().all(|file| {
+        read(&node.at(""), file);
+        started.elapsed() < PATIENCE
+    });
+    node.worker.signal(Signal::CONT);
+    assert!(files.len() > 6 && in_time, "each open has waited 10 s");
+    eventually("the worker copies a hot file again", PATIENCE, || {
+        read(&node.at(""), &files[0]);
+        copies(&cluster, &files[0]) == 2
+    });
 }
