@@ -16,5 +16,5 @@ metadata: {name: imagenet}
 spec:
   mounts:
   - uri: s3://bucket/imagenet
-    options: {endpoint: "http://minio:9000"}
+    options: {endpoint: "http://minio.default:9000"}
     auth: {secretRef: {name: minio-credentials}}

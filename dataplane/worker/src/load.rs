@@ -115,7 +115,9 @@ impl Engine {
                     if !self.store.may_grow(file, next - start) {
                         return Ok(loaded);
                     }
-                    let text = format!("the cache has no room for the file ({bytes} bytes)");
+                    let text = format!(
+                        "the cache has no room for the file ({bytes} bytes): check its quotas, and the free space that its disks must keep"
+                    );
                     return Err(Error::new(Code::NoSpace, text));
                 }
                 start = next;

@@ -1,4 +1,4 @@
-# Caches the Dataset of first.yaml once, before anything reads it.
+# Caches the Dataset of cache.yaml once, before anything reads it.
 apiVersion: forebay.io/v1alpha1
 kind: WarmupPolicy
 metadata: {name: imagenet}
