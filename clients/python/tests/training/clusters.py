@@ -92,7 +92,9 @@ class Cluster:
         entries = (_field(1, f"node-{node}") + _field(2, zone) for node, zone in zones.items())
         message = b"".join(_field(1, entry) for entry in entries) + bytes([2 << 3, are_separate])
         files = {"cacert": "ca.crt", "cert": "tls.crt", "key": "tls.key"}
-        options = [word for key, name in files.items() for word in (f"--{key}", self._operator / name)]
+        options = [
+            word for key, name in files.items() for word in (f"--{key}", self._operator / name)
+        ]
         self._call(f"https://{self._master}/forebay.v1.Admin/SetZones", message, *options)
 
     def forebay(self, *arguments: str) -> str:

@@ -7,12 +7,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from statistics import median
 
+from forebay import PrefetchSampler
 from sizes.cluster import Cluster, Host
 from sizes.machine import MIB, drop_pages, require_disk
 from sizes.pair import SMALL_TIER, Pair
 from sizes.store import Bucket
-
-from forebay import PrefetchSampler
 
 from .floor import Floor
 from .trial import Trial, read, report, report_rates, seconds, write

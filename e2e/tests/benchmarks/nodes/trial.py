@@ -81,7 +81,9 @@ def report_rates(
     ratios = [ours / theirs for ours, theirs in zip(forebay, floor, strict=True)]
     rates = (f"{rate:,.{int(rate < 100)}f} {unit}" for rate in map(median, (forebay, floor)))
     spread = f"{min(ratios):.2f} to {max(ratios):.2f}" if len(ratios) > 1 else ""
-    results.row(test, *rates, f"{median(ratios):.2f}", spread, f"ratio ≥ {target}" if target else "")
+    results.row(
+        test, *rates, f"{median(ratios):.2f}", spread, f"ratio ≥ {target}" if target else ""
+    )
 
 
 def seconds(work: Callable[..., object], *arguments: object) -> float:

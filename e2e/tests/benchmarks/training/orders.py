@@ -36,9 +36,8 @@ def of_pytorch(rank: Rank) -> Iterable[int]:
 
 
 def of_forebay(rank: Rank) -> Iterable[int]:
-    from torch import distributed
-
     from forebay.torch import DistributedSampler
+    from torch import distributed
 
     os.environ["GLOO_SOCKET_IFNAME"] = "lo"
     meeting = f"file://{rank.rendezvous}"
