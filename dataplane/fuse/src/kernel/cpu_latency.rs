@@ -24,6 +24,9 @@ const DRIVER: &str = "/sys/devices/system/cpu/cpuidle/current_driver";
 const GUEST: &str = "haltpoll";
 /// Requests in a window that make a mount busy: some 1,600 a second.
 const BUSY: u32 = 32;
+/// Further requests that a deferred one counts as. A read from another node takes twelve wake-ups instead of two, so with
+/// halting cores it is too slow to ever make its mount busy.
+const DEFERRED: u32 = 5;
 /// How long cores stay awake for, at least.
 const WINDOW: Duration = Duration::from_millis(20);
 
@@ -37,7 +40,17 @@ pub(crate) struct CpuLatencyGuard {
 impl CpuLatencyGuard {
     /// A request came. Costs one addition.
     pub(crate) fn request(&self) {
-        if self.requests.fetch_add(1, Ordering::Relaxed) + 1 == BUSY {
+        self.count(1);
+    }
+
+    /// A request has to wait for other threads or processes.
+    pub(crate) fn deferred(&self) {
+        self.count(DEFERRED);
+    }
+
+    fn count(&self, requests: u32) {
+        let before = self.requests.fetch_add(requests, Ordering::Relaxed);
+        if (BUSY.saturating_sub(requests)..BUSY).contains(&before) {
             self.busy.notify_one();
         }
     }
@@ -122,6 +135,8 @@ mod tests {
             assert_eq!(fs::read(&device).unwrap(), [0; 4]);
             until(&device, 0).await;
         }
+        (0..BUSY.div_ceil(DEFERRED)).for_each(|_| guard.deferred());
+        until(&device, 1).await;
         running.abort();
     }
 

@@ -175,6 +175,7 @@ impl Adapter {
             Poll::Pending => {
                 let (fs, thread) = (self.fs.clone(), by.thread);
                 fs.metrics.deferred.inc();
+                self.cpu_latency.deferred();
                 self.waiting.spawn_on(
                     async move {
                         tokio::select! {
