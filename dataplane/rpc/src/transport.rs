@@ -22,6 +22,9 @@ use tokio::{
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
+/// Encrypted bytes that a server writes at once. With the 64 KiB of rustls, a small file takes two writes and two wake-ups.
+const SEND_BUFFER: usize = 256 << 10;
+
 /// How long a client may take to show its certificate.
 const HANDSHAKE: Duration = Duration::from_secs(5);
 
@@ -173,7 +176,8 @@ async fn shake_hands(
     };
     let acceptor = TlsAcceptor::from(Arc::clone(config));
     let stream = ReadBuffer::new(stream);
-    let stream = match acceptor.accept(stream).into_fallible().await {
+    let accepting = acceptor.accept_with(stream, |tls| tls.set_buffer_limit(Some(SEND_BUFFER)));
+    let stream = match accepting.into_fallible().await {
         Ok(stream) => stream,
         Err((error, stream)) => {
             dismiss(stream).await;
