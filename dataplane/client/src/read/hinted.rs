@@ -77,7 +77,8 @@ impl Hinted {
     }
 
     fn reader(&self, homes: Homes) -> Arc<HomeReader> {
-        let (remote, worker) = (self.remote.clone(), self.worker.clone());
+        let remote = self.remote.clone();
+        let worker = self.worker.clone();
         Arc::new(HomeReader::new(remote, worker, homes))
     }
 
@@ -99,7 +100,9 @@ impl Hinted {
             _is_held: is_held,
         };
         files.insert(file.clone(), hint);
-        let (hinted, room, turns) = (Arc::downgrade(self), self.room.clone(), self.turns.clone());
+        let hinted = Arc::downgrade(self);
+        let room = self.room.clone();
+        let turns = self.turns.clone();
         tokio::spawn(async move {
             let held = fetch_and_hold(&file, reader, &room, &turns, taken);
             if timeout(EXPIRY, held).await.is_err()

@@ -137,7 +137,8 @@ impl Evacuation<'_> {
 
     /// Moves the content to the first of its homes that can take it.
     async fn relocate(&self, file: FileRef) {
-        let (ino, namespace) = (file.id.ino, &self.context.namespace);
+        let ino = file.id.ino;
+        let namespace = &self.context.namespace;
         let mut failure = no_worker();
         let homes = self.targets.homes(file.id, 0).into_iter();
         for target in homes.filter(|it| self.stays(it)).take(TARGETS) {

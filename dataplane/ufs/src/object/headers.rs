@@ -78,13 +78,15 @@ mod tests {
             LAST_MODIFIED,
             "Wed, 21 Oct 2015 07:28:00 GMT".parse().unwrap(),
         );
-        let (print, time) = (fingerprint(&headers, 5), modified_ns(&headers));
+        let print = fingerprint(&headers, 5);
+        let time = modified_ns(&headers);
         assert_eq!(
             (print.mtime_ns, time),
             (1_445_412_480_000_000_000, 1_445_412_480_000_000_000)
         );
         headers.insert(ETAG, "\"e\"".parse().unwrap());
-        let (print, time) = (fingerprint(&headers, 5), modified_ns(&headers));
+        let print = fingerprint(&headers, 5);
+        let time = modified_ns(&headers);
         assert_eq!((print.mtime_ns, print.etag.as_str()), (0, "\"e\""));
         assert!(time > 0);
     }

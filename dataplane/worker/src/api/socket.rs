@@ -257,7 +257,8 @@ impl Connection {
     }
 
     fn load_or_refer(&self, load: v1::LocalLoad) -> Result<Answer> {
-        let (engine, mut response) = (&self.session.engine, LocalResponse::default());
+        let engine = &self.session.engine;
+        let mut response = LocalResponse::default();
         let mut loaded = Vec::new();
         for (at, file) in (0..).zip(load.files) {
             let file = file_ref(file)?;

@@ -136,7 +136,8 @@ fn mistakes_are_refused_when_they_are_mounted() {
 #[tokio::test]
 async fn reads_outlast_broken_bodies_expired_urls_and_rate_limits() {
     let scene = Scene::new();
-    let (weights, store) = (scene.push(REPOSITORY, 1).1, scene.store(&[]));
+    let weights = scene.push(REPOSITORY, 1).1;
+    let store = scene.store(&[]);
     let version = store.stat(b"weights").await.unwrap().fingerprint;
     for (controls, resolves) in [
         (&[][..], 1),
@@ -186,7 +187,8 @@ async fn no_bytes_come_from_a_forbidden_host_or_another_commit() {
 #[tokio::test]
 async fn the_ranges_of_a_file_share_one_resolve_and_directories_one_listing() {
     let scene = Scene::new();
-    let (weights, store) = (scene.push(REPOSITORY, 1).1, scene.store(&[]));
+    let weights = scene.push(REPOSITORY, 1).1;
+    let store = scene.store(&[]);
     let version = store.stat(b"weights").await.unwrap().fingerprint;
     let read = async |start: u64| {
         let body = store.read(b"weights", start..start + 9, &version).await;
@@ -216,7 +218,8 @@ fn a_renewed_login_is_used_and_a_cached_commit_starts_without_the_hub() {
     let scene = Scene::new();
     let weights = scene.push(REPOSITORY, 1).1;
     let Scene { world, hub } = scene;
-    let (saved, endpoint) = (world.dir.path().join("token"), hub.endpoint.clone());
+    let saved = world.dir.path().join("token");
+    let endpoint = hub.endpoint.clone();
     let start = || {
         let local = Forebay::new("local").unwrap().env("HF_ENDPOINT", &endpoint);
         let local = local.env("HF_TOKEN_PATH", saved.to_str().unwrap());

@@ -50,7 +50,8 @@ impl NewFiles {
     ) -> Result<()> {
         let meta = subject.context().namespace.meta().clone();
         let next = meta.next_ino()?;
-        let (known, new) = (self.visited.clone(), self.first..next);
+        let known = self.visited.clone();
+        let new = self.first..next;
         blocking(move || known.forget(&meta, new)).await??;
         let mut load = subject.load(filter.from(self.first)).await?;
         load.filter.visited = Some(self.visited.clone());
