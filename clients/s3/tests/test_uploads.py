@@ -121,10 +121,10 @@ def test_an_object_has_one_checksum(site, key, size, way):
     site.assert_has(key, LARGE[:size])
 
 
-def test_the_parts_of_an_upload_may_have_different_checksums(site, key):
+def test_all_parts_of_a_clients_upload_have_md5(site, key):
     parts = [LARGE, LARGE[: 5 * MIB], b"end"]
     site.put_in_parts(key, parts)
-    assert site.checksums(key) == [{"trailer"}, {"trailer"}, {"md5"}]
+    assert site.checksums(key) == [{"md5"}] * 3
     site.assert_has(key, b"".join(parts))
 
 
