@@ -305,9 +305,10 @@ impl Engine {
             }
         }
         // Who waits for all of a large file at once keeps it from the loss of its object, or is going to change it.
-        if let Some(file) = leased.file().filter(|file| {
+        let wanted_whole = leased.file().filter(|file| {
             range == (0..file.size()) && file.size() > MAX_PIECE && file.size() <= file.tier_size()
-        }) {
+        });
+        if let Some(file) = wanted_whole {
             self.store.request(file);
         }
         let Some(fill) = leased.fill(&self.filler) else {
@@ -317,7 +318,10 @@ impl Engine {
             .end
             .min(leased.file_ref.size())
             .saturating_sub(range.start);
-        let ensured = fill.ensure(range.clone(), Access::LOCAL).await?;
+        let ensured = match wanted_whole {
+            Some(_) => fill.ensure_whole().await?,
+            None => fill.ensure(range.clone(), Access::LOCAL).await?,
+        };
         match ensured {
             Ensured::Present => {
                 leased.signature.note_read(&range);

@@ -12,10 +12,18 @@ use forebay_types::{
     page::{PIECE_SIZE, aligned, pages_of},
 };
 use futures::FutureExt as _;
-use std::{ops::Range, sync::Arc, time::Instant};
+use std::{
+    ops::Range,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::time::sleep;
 
 /// Page fills per file, queued ones included, beyond which there is no read-ahead.
 const MAX_FILLS: usize = 64;
+/// How often [`FillHandle::ensure_whole`] asks again for room, and after what pause.
+const WHOLE_RETRIES: u32 = 20;
+const WHOLE_PAUSE: Duration = Duration::from_millis(100);
 
 enum WaitOutcome {
     There,
@@ -87,6 +95,19 @@ impl FillHandle {
                 Err(Error::new(Code::Unavailable, text))
             }
         }
+    }
+
+    /// The same for all of the file, and for a caller who may be unable to read past the cache later. So the first refusal is
+    /// not final: it may be that of earlier read-ahead, or eviction may need longer than a read waits.
+    pub(crate) async fn ensure_whole(&self) -> Result<Ensured> {
+        let attempt = || self.ensure(0..self.file().size(), Access::LOCAL);
+        for _ in 0..WHOLE_RETRIES {
+            if attempt().await? == Ensured::Present {
+                return Ok(Ensured::Present);
+            }
+            sleep(WHOLE_PAUSE).await;
+        }
+        attempt().await
     }
 
     async fn wait(&self, range: &Range<u64>, access: Access) -> WaitOutcome {

@@ -9,7 +9,8 @@ use forebay_types::Code;
 use forebay_ufs::memory::{MemStore, Operation};
 use forebay_worker::fill::prefetch::MAX_PIECE;
 use futures::{FutureExt, future::join_all};
-use std::{collections::HashMap, pin::pin, sync::Arc};
+use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
+use tokio::time::timeout;
 
 /// How often each page of the only object was asked for.
 fn asked(store: &MemStore) -> HashMap<u64, usize> {
@@ -185,4 +186,23 @@ async fn another_content_midway_is_stale_for_all_who_wait_and_the_master_knows_f
     }
     assert_eq!(*rig.stale.lock().unwrap(), [file.id]);
     assert_eq!(rig.metrics.stale_fills.get(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_of_a_large_file_waits_longer_for_room_than_a_read() {
+    let store = MemStore::new();
+    let first = put(&store, "first", content(8, 24 * MIB)).await;
+    let second = put(&store, "second", content(9, 16 * MIB)).await;
+    let rig = Rig::new(Arc::new(store.clone()), 32 * MIB);
+    let in_the_way = rig.local.open(&first).await.unwrap();
+    let ensured = rig.local.ensure(in_the_way.lease, 0..first.size()).await;
+    assert_eq!(ensured.unwrap(), Ensured::Present);
+
+    let open = rig.local.open(&second).await.unwrap();
+    let mut whole = pin!(rig.local.ensure(open.lease, 0..second.size()));
+    let early = timeout(Duration::from_secs(1), &mut whole).await;
+    assert!(early.is_err(), "gave up with {early:?}");
+    rig.local.release(in_the_way.lease);
+    drop(in_the_way);
+    assert_eq!(whole.await.unwrap(), Ensured::Present);
 }
