@@ -6,18 +6,15 @@ use crate::{
     port,
     process::{Forebay, Local, Playground, Running},
     s3::Credentials,
+    wait::{PATIENCE, wait},
 };
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use serde_json::Value;
 use std::{
     fmt::Write as _,
     fs,
     path::{Path, PathBuf},
-    thread,
-    time::{Duration, Instant},
 };
-
-const PATIENCE: Duration = Duration::from_mins(1);
 
 /// What a node has.
 #[derive(Clone, Debug, Default)]
@@ -217,13 +214,4 @@ impl CacheNodes {
             http: http.to_string(),
         })
     }
-}
-
-fn wait(what: &str, is_done: impl Fn() -> anyhow::Result<bool>) -> anyhow::Result<()> {
-    let end = Instant::now() + PATIENCE;
-    while !is_done()? {
-        ensure!(Instant::now() < end, "not within {PATIENCE:?}: {what}");
-        thread::park_timeout(Duration::from_millis(20));
-    }
-    Ok(())
 }

@@ -17,3 +17,4 @@ pub mod process;
 pub mod report;
 pub mod s3;
 pub mod tls_cluster;
+mod wait;

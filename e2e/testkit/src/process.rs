@@ -1,6 +1,10 @@
 //! The `forebay` command, started by tests, demonstration and benchmark, and ended with them.
 
-use crate::interrupt::Entered;
+use crate::{
+    http::{get, metric},
+    interrupt::Entered,
+    wait::wait,
+};
 use anyhow::{Context, bail};
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
@@ -424,9 +428,23 @@ impl Playground {
         let line = process.line(2 * READY)?;
         let members: Members = serde_json::from_str(&line)
             .with_context(|| format!("forebay playground said '{line}'"))?;
-        Ok(Playground {
+        let playground = Playground {
             process,
             members: members.processes,
+        };
+        playground.await_workers()?;
+        Ok(playground)
+    }
+
+    /// A worker hears of later ones with its next heartbeat. Until then, two may take the same file for theirs.
+    fn await_workers(&self) -> anyhow::Result<()> {
+        let count = self.role("worker").count() as f64;
+        let knows_all = |worker: &Member| {
+            get(&worker.http, "/metrics")
+                .is_some_and(|(_, all)| metric(&all, "forebay_worker_cluster_workers") >= count)
+        };
+        wait("the workers know each other", || {
+            Ok(self.role("worker").all(knows_all))
         })
     }
 

@@ -1,6 +1,6 @@
 //! One master, three workers, two mounts, all separate processes.
 
-use crate::world::{BUCKET, World, assert_same, eventually};
+use crate::world::{BUCKET, World, assert_same};
 use forebay_testkit::{
     process::{Forebay, Playground},
     s3::Content,
@@ -10,7 +10,6 @@ use std::{
     io::{Read, Write},
     net::TcpStream,
     thread,
-    time::Duration,
 };
 
 fn start(world: &World) -> Playground {
@@ -28,20 +27,7 @@ fn start(world: &World) -> Playground {
             "1GiB",
         ])
         .arg(format!("s3://{BUCKET}"));
-    let playground = Playground::start(command).unwrap();
-    // Until the workers know of each other, two may take the same page for theirs.
-    eventually(
-        "the workers know each other",
-        Duration::from_secs(10),
-        || {
-            playground.role("worker").all(|worker| {
-                get(&worker.http, "/metrics")
-                    .1
-                    .contains("forebay_worker_cluster_workers 3\n")
-            })
-        },
-    );
-    playground
+    Playground::start(command).unwrap()
 }
 
 /// The status line and body of a GET.
