@@ -12,6 +12,7 @@ use crate::{
             abi::capability, init::Offer, notification::forget_attributes, request::LARGEST_WRITE,
         },
         session,
+        watchdog::Watchdog,
     },
     metrics::Metrics,
     mounter::{Mounted, Mounter},
@@ -58,6 +59,7 @@ pub struct FuseHost {
     notifying: thread::JoinHandle<()>,
     /// Stores the files of mounts with `write=back`.
     write_back: AbortOnDropHandle<()>,
+    watchdog: Option<Watchdog>,
 }
 
 impl FuseHost {
@@ -107,7 +109,10 @@ impl FuseHost {
                 cpu_latency,
                 shutdown,
             );
-            let host = serving.await?;
+            let mut host = serving.await?;
+            host.watchdog = Watchdog::start(&mount_point)
+                .inspect_err(|error| tracing::debug!(%error, "the mount has no watchdog"))
+                .ok();
             let root = mount_point.clone();
             tokio::task::spawn_blocking(move || mount::load_root_mode(&root)).await?;
             std::mem::forget(mounted);
@@ -195,6 +200,7 @@ impl FuseHost {
             ended,
             notifying,
             write_back,
+            watchdog: None,
         })
     }
 

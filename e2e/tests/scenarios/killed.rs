@@ -1,10 +1,19 @@
 //! SIGKILL at any moment: afterwards every byte is right, and what was cached is still there.
 
-use crate::world::{World, assert_same, read_range};
-use forebay_testkit::s3::{Content, Effect, Fault, Op};
+use crate::world::{World, assert_same, eventually, read_range};
+use forebay_testkit::{
+    proc::thread_states,
+    process::Forebay,
+    s3::{Content, Effect, Fault, Op},
+};
 use rand::{Rng, SeedableRng, rngs::StdRng};
-use std::{thread, time::Duration};
+use rustix::{
+    mount::{UnmountFlags, unmount},
+    process::{Pid, Signal, kill_process},
+};
+use std::{fs, thread, time::Duration};
 
+const PATIENCE: Duration = Duration::from_secs(30);
 const ROUNDS: u64 = 50;
 const BIG: u64 = 48 << 20;
 const SMALL: usize = 400;
@@ -113,7 +122,7 @@ fn a_start_after_sigkill_takes_the_mount_point_over() {
     assert_same(&world.at("file"), &content);
     dead.process.kill();
     assert!(
-        std::fs::read_dir(world.mount_point()).is_err(),
+        fs::read_dir(world.mount_point()).is_err(),
         "the mount is dead"
     );
     let before = world.server.stats();
@@ -137,12 +146,12 @@ fn a_damaged_page_index_costs_the_cache_and_nothing_else() {
     drop(dead);
     let index = world.dir.path().join("state/worker/index");
     let mut damaged = 0;
-    for file in std::fs::read_dir(index).unwrap().map(|e| e.unwrap().path()) {
-        let mut bytes = std::fs::read(&file).unwrap();
+    for file in fs::read_dir(index).unwrap().map(|e| e.unwrap().path()) {
+        let mut bytes = fs::read(&file).unwrap();
         if file.extension().is_some_and(|e| e == "log") && bytes.len() > 100 {
             // Early in the log, so that more records follow.
             bytes[20] ^= 0xff;
-            std::fs::write(&file, bytes).unwrap();
+            fs::write(&file, bytes).unwrap();
             damaged += 1;
         }
     }
@@ -151,4 +160,34 @@ fn a_damaged_page_index_costs_the_cache_and_nothing_else() {
     assert_same(&world.at("file"), &content);
     assert!(local.process.stderr().contains("page index is damaged"));
     assert!(local.stop().unwrap().success());
+}
+
+#[test]
+fn a_kill_while_an_invalidation_waits_for_a_lookup_leaves_nothing_hanging() {
+    let world = World::new();
+    // In a long directory, names are looked up one by one.
+    for n in 0..20_000 {
+        world.put_bytes(&format!("x/{n}"), b"");
+    }
+    world.put_bytes("x/slow", b"content");
+    let mut local = world.local("64MiB", &["--option", "write=through"]);
+    fs::metadata(world.at("x/0")).unwrap();
+    let slow = Fault::new(Effect::Hold).on(Op::Head).below("x/slow");
+    let lookup = world.server.inject(slow);
+    let path = world.at("x/slow");
+    let reader = thread::spawn(move || fs::read(path));
+    assert!(lookup.wait_for_hits(1, PATIENCE));
+    let remove = Forebay::new("fs").unwrap().arg("rm").arg(world.at("x/0"));
+    let _removing = remove.spawn().unwrap();
+    let pid = local.process.pid();
+    eventually("the invalidation waits", PATIENCE, || {
+        thread_states(pid).contains(&'D')
+    });
+
+    kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), Signal::KILL).unwrap();
+    let ended = local.process.wait(PATIENCE);
+    // Ends the wait if the test fails.
+    let _ = unmount(world.mount_point(), UnmountFlags::FORCE);
+    ended.unwrap();
+    assert!(reader.join().unwrap().is_err());
 }

@@ -4,8 +4,9 @@
 //! our answers, so a thread that answers requests must never do it.
 //!
 //! Not even SIGKILL ends that wait. If this process were killed while it invalidates a name, it could neither answer nor
-//! exit, and no successor would start. So the keeper sends those notifications. In writable mounts, where a directory
-//! is locked most of the time, they are sent only for names that may have a lease.
+//! exit, and no successor would start. So the keeper sends those notifications, and a mount without one has a
+//! [watchdog](super::watchdog). In writable mounts, where a directory is locked most of the time, they are sent only for
+//! names that may have a lease.
 
 use super::{
     backing::BackingFile,

@@ -13,6 +13,7 @@ pub(crate) mod protocol;
 mod request_log;
 pub(crate) mod session;
 pub(crate) mod takeover;
+pub(crate) mod walks;
+pub(crate) mod watchdog;
 
 pub use ioctls::read_ahead;
-pub(crate) mod walks;
