@@ -547,6 +547,11 @@ fn the_identity_of_the_cluster_is_used_only_where_it_is_granted() {
     let granted = || json!({"uri": "s3://b/team"});
     let mut writing = case(granted(), "ns");
     writing.dataset.spec.write = serde_json::from_value(json!({"mode": "through"})).unwrap();
+    // With the volume of a read-only Dataset, the plan would only report its replacement.
+    let claim = writing.claim.take();
+    writing.volume = None;
+    writing.volume = serde_json::from_value(writing.plan().apply[0].to_json()).unwrap();
+    writing.claim = claim;
     let elsewhere = json!({"podIdentity": true, "endpoint": "https://thief"});
     let other = json!({"uri": "s3://b/other", "options": {"podIdentity": true}});
     let refusals = vec![
