@@ -18,6 +18,7 @@ from botocore.credentials import Credentials
 from testbed import KEY, SECRET
 
 CRC32C = "x-amz-checksum-crc32c"
+ALGORITHM = "x-amz-checksum-algorithm"
 
 
 @dataclass
@@ -103,10 +104,12 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(response.read())
 
     def _for_store(self, headers: dict[str, str]) -> dict[str, str]:
-        if not self.server.ignores_crc or CRC32C not in headers:
+        ignored = {CRC32C, ALGORITHM} & headers.keys() if self.server.ignores_crc else set()
+        if not ignored:
             return headers
         request = AWSRequest(self.command, self.server.endpoint + self.path, headers)
-        del request.headers[CRC32C], request.headers["authorization"]
+        for name in *ignored, "authorization":
+            del request.headers[name]
         SigV4Auth(Credentials(KEY, SECRET), "s3", "us-east-1").add_auth(request)
         return dict(request.headers)
 
