@@ -361,8 +361,10 @@ def test_the_rest_of_the_package_imports_without_pytorch_and_numpy():
 import importlib, pkgutil, sys
 sys.modules.update(torch=None, numpy=None)
 import forebay
+# Each needs the optional library of its table format.
+readers = "forebay.tables.delta", "forebay.tables.hive", "forebay.tables.iceberg"
 for module in pkgutil.walk_packages(forebay.__path__, "forebay."):
-    if module.name != "forebay.torch":
+    if module.name not in ("forebay.torch", *readers):
         print(importlib.import_module(module.name).__name__)
 """
     imported = subprocess.check_output([sys.executable, "-B", "-c", program], text=True).split()
