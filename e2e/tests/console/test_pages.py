@@ -131,7 +131,7 @@ def test_a_load_that_leaves_files_out_fails(empty):
 
 def test_figures_follow_the_cluster(page, busy):
     page.goto(busy.url)
-    opens = page.get_by_text("opens, last hour")
+    opens = page.get_by_text("opens found the whole file")
     before = opens.inner_text()
     busy.read(100)
     expect(opens).not_to_have_text(before)
