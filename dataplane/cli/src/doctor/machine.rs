@@ -56,7 +56,7 @@ pub(super) async fn check(dialer: &Dialer, args: &DoctorArgs) -> Result<Vec<Find
             findings.extend(mounts::disks(&master, "disks").await);
         }
     }
-    findings.extend(mounts::check(dialer).await?);
+    findings.extend(mounts::check(dialer).await);
     Ok(findings)
 }
 

@@ -3,7 +3,6 @@
 use super::{Finding, Verdict, finding};
 use crate::{
     cluster::shown,
-    failure::Failure,
     local::{caches::Cache, umount::KIND},
 };
 use forebay_client::Master;
@@ -19,8 +18,14 @@ use tokio::{sync::oneshot, time::timeout};
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A fault is a problem if the mount has a cache of this user. Other mounts get at most a warning.
-pub(super) async fn check(dialer: &Dialer) -> Result<Vec<Finding>, Failure> {
-    let table = MountTable::read()?;
+pub(super) async fn check(dialer: &Dialer) -> Vec<Finding> {
+    let table = match MountTable::read() {
+        Ok(table) => table,
+        Err(error) => {
+            let text = format!("{}: {error}: mount /proc", MountTable::PATH);
+            return vec![finding("mount", Verdict::Warning, text)];
+        }
+    };
     let caches = Cache::all();
     let points: BTreeSet<_> = table.of_kind(KIND).map(|mount| &*mount.point).collect();
     let checks = points.into_iter().map(async |point| {
@@ -46,7 +51,7 @@ pub(super) async fn check(dialer: &Dialer) -> Result<Vec<Finding>, Failure> {
         }
         findings
     });
-    Ok(join_all(checks).await.into_iter().flatten().collect())
+    join_all(checks).await.into_iter().flatten().collect()
 }
 
 /// Why programs cannot use a mount, with the remedy.

@@ -44,7 +44,8 @@ pub(crate) async fn mount(
         options: args.options.clone(),
     };
     let specs = mount_arg::mounts(&wanted)?;
-    for mount in MountTable::read()?.of_kind(KIND) {
+    // The command needs only the masters, so it also works without /proc.
+    for mount in MountTable::read().unwrap_or_default().of_kind(KIND) {
         // Only a mount inside the store is asked for its cluster, because others may hang.
         if let Err(refusal) = check_stores(&specs, &mount.point)
             && masters_of(&mount.point).is_ok_and(|its| its == *master.addresses())
