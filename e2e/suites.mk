@@ -236,7 +236,7 @@ ifneq ($(OF),raft)
 endif
 
 # Reading, writing and kills with every optional feature of the kernel switched off, and then on Linux 5.10 (OLD_KERNEL=6.1) in QEMU.
-# An emulated processor makes too few changes between two kills for the test of kills.
+# The tests that restart processes most often run only on the real processor.
 OLD_KERNEL_TESTS := reading:: writing:: write_back:: editing:: old_kernel::
 old-kernel: test-build
 	FOREBAY_KERNEL_FEATURES=off $(NEXTEST) --workspace --test scenarios -- $(OLD_KERNEL_TESTS) \

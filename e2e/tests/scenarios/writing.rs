@@ -11,7 +11,10 @@ use std::{
     os::unix::fs::{FileExt, MetadataExt, PermissionsExt},
     path::Path,
     process::{Command, Stdio},
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        atomic::{AtomicBool, Ordering},
+        mpsc,
+    },
     thread,
     time::{Duration, SystemTime},
 };
@@ -368,7 +371,6 @@ fn kills_lose_nothing_that_was_acknowledged() {
     for store in Store::all() {
         let mut ledgers = vec![BTreeMap::<String, Known>::new(); WRITERS as usize];
         let writes_back = store.options == BACK;
-        let mut changes = 0;
         for round in 0..ROUNDS {
             let mut local = store.mount();
             for (name, known) in ledgers.iter().flatten() {
@@ -378,21 +380,22 @@ fn kills_lose_nothing_that_was_acknowledged() {
                 });
             }
             let killed = AtomicBool::new(false);
-            let mut logs = thread::scope(|scope| {
-                let writers: Vec<_> = (0u64..)
-                    .zip(&mut ledgers)
-                    .map(|(writer, ledger)| {
-                        let (killed, store) = (&killed, &store);
-                        let rng = StdRng::seed_from_u64(seed ^ (round << 8) ^ writer);
-                        scope.spawn(move || write(store, writer, rng, ledger, killed))
-                    })
-                    .collect();
-                thread::sleep(Duration::from_millis(rng.random_range(50..400)));
+            let (changed, changes) = mpsc::channel();
+            let has_progressed = thread::scope(|scope| {
+                for (writer, ledger) in (0u64..).zip(&mut ledgers) {
+                    let (killed, store, changed) = (&killed, &store, &changed);
+                    let rng = StdRng::seed_from_u64(seed ^ (round << 8) ^ writer);
+                    scope.spawn(move || write(store, writer, rng, ledger, killed, changed));
+                }
+                // Each kill has acknowledged changes to lose, however slow the machine is.
+                let has_progressed = (0..=WRITERS).all(|_| changes.recv_timeout(PATIENCE).is_ok());
+                thread::sleep(Duration::from_millis(rng.random_range(0..350)));
                 killed.store(true, Ordering::SeqCst);
                 local.process.kill();
-                changes += writers.into_iter().map(|w| w.join().unwrap()).sum::<u64>();
-                local.process.stderr()
+                has_progressed
             });
+            let mut logs = local.process.stderr();
+            assert!(has_progressed, "{store}: the writers are stuck\n{logs}");
             // Not before: the writers would write to the directory below.
             drop(local);
             if writes_back {
@@ -426,20 +429,18 @@ fn kills_lose_nothing_that_was_acknowledged() {
                 known.acknowledged = found;
             }
         }
-        println!("{changes} changes acknowledged, {ROUNDS} kills");
-        assert!(changes > ROUNDS * WRITERS);
     }
 }
 
-/// Changes files until the mount is dead; returns the number of changes that succeeded.
+/// Changes files until the mount is dead, and reports each change that succeeded.
 fn write(
     store: &Store,
     writer: u64,
     mut rng: StdRng,
     ledger: &mut BTreeMap<String, Known>,
     killed: &AtomicBool,
-) -> u64 {
-    let mut changes = 0;
+    changed: &mpsc::Sender<()>,
+) {
     loop {
         let name = |n| format!("{writer}-{n}");
         let (from, to) = (name(rng.random_range(0..3)), name(rng.random_range(3..6)));
@@ -475,9 +476,9 @@ fn write(
                 killed.load(Ordering::SeqCst),
                 "{from}, action {action}: {error}"
             );
-            return changes;
+            return;
         }
-        changes += 1;
+        changed.send(()).unwrap();
         for known in ledger.values_mut() {
             if let Some(after) = known.pending.pop() {
                 known.acknowledged = after;
