@@ -153,7 +153,7 @@ fn print(report: &ReportResponse) {
         output::size(c.bytes_read)
     );
     println!(
-        "from cache  {} (with read-ahead, and without those opens)",
+        "from cache  {} (in files that were not yet completely cached; includes read-ahead)",
         output::size(c.bytes_from_cache)
     );
     println!("from peers  {}", output::size(c.bytes_from_peers));
