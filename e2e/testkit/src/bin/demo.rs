@@ -293,7 +293,9 @@ fn print_speeds(passes: &[Pass]) {
         println!("{}", line.trim_end());
     }
     println!(
-        "\ncold: the first read, from the bucket; warm: again, from the cache; native: the same\nfiles without Forebay, from the disk that the bucket is on."
+        "\ncold: the first read, from the bucket; warm: again, from the cache; native: the same\nfiles without Forebay, from the disk that the bucket is on.
+These are single passes of a partly optimized program, so other work on the machine shows.
+'make bench WHAT=local' measures with more care."
     );
 }
 
@@ -340,13 +342,17 @@ fn print_next() {
 
     export AWS_ACCESS_KEY_ID=... AWS_SECRET_ACCESS_KEY=...    (or ~/.aws, or the machine's role)
     mkdir -p ~/bucket
-    {command} local ~/bucket s3://YOUR-BUCKET --option region=YOUR-REGION
+    {command} mount ~/bucket s3://YOUR-BUCKET --option region=YOUR-REGION
 
 For a store other than AWS add --option endpoint=https://HOST; for a public bucket
---option anonymous=true. Ctrl-C unmounts; the cache is found again at the next start.
+--option anonymous=true.
 
 While it is mounted, this opens a page with its health, files, traffic and cost:
 
-    {command} ui ~/bucket"
+    {command} ui ~/bucket
+
+This unmounts it, and keeps the cache for the next start:
+
+    {command} umount ~/bucket"
     );
 }
