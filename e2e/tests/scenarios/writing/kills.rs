@@ -15,6 +15,10 @@ use std::{
     time::Duration,
 };
 
+/// After a kill during a rename or removal, writes to that name wait for 25 s (decision 63), and with them all that
+/// need the lock of its directory.
+const NEXT_CHANGE: Duration = PATIENCE.saturating_add(Duration::from_secs(25));
+
 /// What a program knows of a file that it writes.
 #[derive(Clone, Default)]
 struct Known {
@@ -53,7 +57,8 @@ fn kills_lose_nothing_that_was_acknowledged() {
                     scope.spawn(move || write(store, writer, rng, ledger, killed, changed));
                 }
                 // Each kill has acknowledged changes to lose, however slow the machine is.
-                let has_progressed = (0..=WRITERS).all(|_| changes.recv_timeout(PATIENCE).is_ok());
+                let has_progressed =
+                    (0..=WRITERS).all(|_| changes.recv_timeout(NEXT_CHANGE).is_ok());
                 thread::sleep(Duration::from_millis(rng.random_range(0..350)));
                 killed.store(true, Ordering::SeqCst);
                 local.process.kill();
