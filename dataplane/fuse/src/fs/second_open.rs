@@ -101,34 +101,26 @@ impl<B: Backing> Fs<B> {
         thread: u32,
         (parent, name): (Ino, &[u8]),
     ) -> Result<Leased<Option<Found>>> {
-        if let Some(flags) = self.second_opens.flags(thread, name) {
+        match self.second_opens.flags(thread, name) {
             // Boxed, because it would enlarge the future of every lookup.
-            let opened = Box::pin(self.open_ahead((parent, name), flags)).await?;
-            if let Some((node, writer)) = opened {
-                let opened = Some((name.to_vec(), writer));
-                Box::pin(close(self.second_opens.note(thread, flags, opened))).await;
-                let Leased { value: attr, valid } = self.getattr(node).await?;
-                let value = Some(Found {
-                    attr,
-                    is_draft: true,
-                });
-                return Ok(Leased { value, valid });
-            }
+            Some(flags) => Box::pin(self.open_ahead(thread, (parent, name), flags)).await,
+            None => self.lookup(parent, name).await,
         }
-        self.lookup(parent, name).await
     }
 
-    /// `None`: there is no such file, or the `open` has to report why it cannot be written.
+    /// Looks a name up, and opens its file. If there is none, that is the answer: a further lookup could find one that is
+    /// not open.
     async fn open_ahead(
         &self,
+        thread: u32,
         (parent, name): (Ino, &[u8]),
         flags: OFlags,
-    ) -> Result<Option<(Ino, Writer)>> {
+    ) -> Result<Leased<Option<Found>>> {
         for _ in 0..ATTEMPTS {
-            let found = self.lookup(parent, name).await?.value;
+            let found = self.lookup(parent, name).await?;
             let is_file = |it: &Found| it.attr.kind == FileKind::File && is_mutable(it.attr.ino);
-            let Some(node) = found.filter(is_file).map(|found| found.attr.ino) else {
-                break;
+            let Some(node) = found.value.filter(is_file).map(|found| found.attr.ino) else {
+                return Ok(found);
             };
             // The kernel has yet to check the permissions.
             let start = match self.start_of(node, flags).await {
@@ -136,13 +128,23 @@ impl<B: Backing> Fs<B> {
                 start => start,
             };
             match self.edit_from(node, start, false).await {
-                Ok((writer, _)) => return Ok(Some((node, writer))),
+                Ok((writer, _)) => {
+                    let opened = Some((name.to_vec(), writer));
+                    close(self.second_opens.note(thread, flags, opened)).await;
+                    let Leased { value: attr, valid } = self.getattr(node).await?;
+                    let value = Some(Found {
+                        attr,
+                        is_draft: true,
+                    });
+                    return Ok(Leased { value, valid });
+                }
                 Err(failure) if failure.errno == Code::Stale.errno() => {
                     self.namespace().catch_up().await?;
                 }
-                Err(_) => break,
+                // The `open` reports why it cannot be written.
+                Err(_) => return Ok(found),
             }
         }
-        Ok(None)
+        self.lookup(parent, name).await
     }
 }
