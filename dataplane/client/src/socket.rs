@@ -34,7 +34,8 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// Reopened files are reported after this long at the latest. A message for each would slow down the fastest opens.
+/// Reopened files are reported with the next open that asks the worker, or after this long. A message for each would slow
+/// down the fastest opens.
 const REUSE_DELAY: Duration = Duration::from_millis(100);
 /// Lease events queued at most.
 const EVENTS: usize = 1024;

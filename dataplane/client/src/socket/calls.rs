@@ -331,6 +331,11 @@ impl SocketWorker {
     }
 
     async fn ask_to_open(&self, call: Call) -> Result<Opened> {
+        // If misses overtook hits, eviction would take the cached files for unused, and replace them.
+        let has_hits = !self.reused.lock().is_empty();
+        if has_hits {
+            self.report_reuses();
+        }
         let epoch = self.connection.lock().epoch;
         let answer = timeout(OPEN, self.call(call, None)).await;
         let (response, fd) = answer.map_err(|_| self.fell_silent())??;

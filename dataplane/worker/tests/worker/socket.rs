@@ -111,6 +111,23 @@ async fn many_waits_share_a_connection_and_quick_calls_pass_slow_ones() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_worker_hears_of_a_reopened_file_before_the_next_open() {
+    let store = MemStore::new();
+    let kept = put(&store, "kept", content(1, 3 * MIB)).await;
+    let next = put(&store, "next", content(2, 3 * MIB)).await;
+    let rig = Rig::new(Arc::new(store), 100 * MIB);
+    let path = rig.dir.path().join("s");
+    forebay_worker::api::socket::serve(&path, rig.engine.clone(), &rig.shutdown).unwrap();
+    let (client, _token) = connect(&path).await;
+    let open = client.open(&kept).await.unwrap();
+    let before = rig.metrics.opens_partial.get();
+
+    client.reuse(open.lease);
+    client.open(&next).await.unwrap();
+    assert_eq!(rig.metrics.opens_partial.get() - before, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_writer_in_another_process_stores_content_and_caches_it() {
     let store = MemStore::new();
     let rig = Rig::new(Arc::new(store.clone()), 100 * MIB);
