@@ -155,6 +155,15 @@ def test_hinted_files_are_fetched_once_and_no_others(cold_claim: ColdClaim, stor
 
 
 @on_the_gateway
+def test_reading_a_hinted_file_needs_no_request(cold_claim: ColdClaim, store: Bucket) -> None:
+    cold_claim({"a": b"1"})
+    assert forebay.ahead(["forebay://data/a"]) == 1
+    requests = store.requests(1)
+    assert fsspec.filesystem("forebay").cat_file("data/a") == b"1"
+    assert store.requests() == requests
+
+
+@on_the_gateway
 def test_threads_and_forked_children_get_their_own_responses(
     fs: ForebayFileSystem, folder: str
 ) -> None:

@@ -9,10 +9,13 @@ use forebay_proto::v1::{
     FindKeyRequest, HostsResponse, KeyCondition, ListKeysRequest, ListKeysResponse,
 };
 use forebay_types::{Attr, Code, FileId, FileKind, FileRef, Ino, KeyForm, strict::is_marker};
+use futures::{StreamExt as _, stream};
 use std::sync::Arc;
 
 /// Attempts to find a file that others replace at the same time.
 const ATTEMPTS: usize = 8;
+/// Announced files whose headers are asked for at the same time.
+const DESCRIPTIONS: usize = 64;
 
 /// One version of a file, or a directory.
 #[derive(Clone, Debug)]
@@ -210,14 +213,19 @@ impl Objects {
         self.catch_up().await.map(|()| page)
     }
 
-    /// Has files brought to this node, in their order, because they will be read soon.
-    pub async fn ahead(&self, paths: Vec<String>) {
-        let paths = paths
-            .into_iter()
-            .filter(|path| is_path(path))
-            .map(String::into_bytes)
-            .collect();
-        self.volume.vfs().ahead(Ino::ROOT, paths).await;
+    /// Has files and their headers brought to this node, in their order, because they will be read soon.
+    pub async fn ahead(&self, mut paths: Vec<String>) {
+        paths.retain(|path| is_path(path));
+        let files = paths.iter().cloned().map(String::into_bytes).collect();
+        self.volume.vfs().ahead(Ino::ROOT, files).await;
+        let describe = |path: String| async move {
+            if let Err(error) = self.stat(&path).await {
+                tracing::debug!(%error, "cannot describe a file to read ahead");
+            }
+        };
+        stream::iter(paths)
+            .for_each_concurrent(DESCRIPTIONS, describe)
+            .await;
     }
 
     /// For each extent of a file, the node that is its home. Empty if workers have no certificates that name their nodes.
