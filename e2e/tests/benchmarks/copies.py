@@ -63,6 +63,8 @@ def main() -> None:
             for n in range(count):
                 (files / str(n)).write_bytes(random.randbytes(size))
             rclone(bed, "move", "--transfers=16", str(files), f"old:lake/{name}")
+            # The last listing of the bucket may be younger than the sync interval.
+            bed.forebay("fs", "sync", f"--master={master}", "/old")
             rounds = [measure(bed, master, name, turn) for turn in range(arguments.rounds)]
             ours, copy, check = (
                 statistics.median(it[step] for it in rounds)
