@@ -108,7 +108,7 @@ impl<B: Backing> Fs<B> {
         }
     }
 
-    /// Looks a name up, and opens its file. If there is none, that is the answer: a further lookup could find one that is
+    /// Looks a name up, and opens its file. If there is none, that is the answer: a second lookup could find one that is
     /// not open.
     async fn open_ahead(
         &self,

@@ -82,8 +82,7 @@ fn kills_lose_nothing_that_was_acknowledged() {
                 let pending = std::mem::take(&mut known.pending);
                 // As on a disk, a part of what was appended may be there.
                 let is_part = |whole: &Option<Vec<u8>>| {
-                    let (old, new, whole) = (&known.acknowledged, &found, whole);
-                    matches!((old, new, whole), (Some(old), Some(new), Some(whole))
+                    matches!((&known.acknowledged, &found, whole), (Some(old), Some(new), Some(whole))
                         if new.starts_with(old) && whole.starts_with(new))
                 };
                 assert!(
@@ -113,7 +112,8 @@ fn write(
 ) {
     loop {
         let name = |n| format!("{writer}-{n}");
-        let (from, to) = (name(rng.random_range(0..3)), name(rng.random_range(3..6)));
+        let from = name(rng.random_range(0..3));
+        let to = name(rng.random_range(3..6));
         let size = rng.random_range(0..100_000);
         let bytes = noise(rng.random(), size);
         let known = ledger.entry(from.clone()).or_default().acknowledged.clone();
