@@ -1,6 +1,6 @@
 # The image of every part: masters, workers, the pods of the nodes, the operator.
 #   docker buildx build -t forebay:dev .
-#   docker buildx build --platform linux/amd64,linux/arm64 -t registry.example/forebay:0.5.0 --push .
+#   docker buildx build --platform linux/amd64,linux/arm64 -t registry.example/forebay:0.6.0 --push .
 # The stage `build` compiles every dependency once. It builds for the platform that it runs on: give
 # buildx a machine of each, for under emulation it takes hours. The end-to-end tests make the same image without a daemon,
 # from binaries that are built already (e2e/cluster/program-image.sh).

@@ -80,7 +80,8 @@ COMMIT_0.1 := e4ad3e5
 COMMIT_0.2 := 6126f7c
 COMMIT_0.3 := 9b8adc9
 COMMIT_0.4 := b9be1e7d
-LAST_RELEASE := 0.4
+COMMIT_0.5 := 507cb0c9
+LAST_RELEASE := 0.5
 
 # Builds each release once.
 releases: release-0.1 release-0.2 release-0.3 release-0.4

@@ -4,7 +4,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.forebay</groupId>
   <artifactId>forebay-hadoop</artifactId>
-  <version>0.5.0</version>
+  <version>0.6.0</version>
 
   <properties>
     <forebay.build>${user.home}/.cache/forebay/hadoop</forebay.build>

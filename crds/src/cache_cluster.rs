@@ -84,7 +84,7 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct CacheClusterSpec {
-    /// Container image of masters and workers, such as `registry.example/forebay:0.5.0`. Changing
+    /// Container image of masters and workers, such as `registry.example/forebay:0.6.0`. Changing
     /// it starts a rolling update. Defaults to the operator's own image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]

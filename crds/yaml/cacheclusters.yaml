@@ -239,7 +239,7 @@ spec:
               image:
                 description: >-
                   Container image of masters and workers, such as
-                  `registry.example/forebay:0.5.0`. Changing it starts a rolling update. Defaults to the operator's own image.
+                  `registry.example/forebay:0.6.0`. Changing it starts a rolling update. Defaults to the operator's own image.
                 maxLength: 512
                 minLength: 1
                 type: string

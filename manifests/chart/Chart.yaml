@@ -2,7 +2,7 @@ apiVersion: v2
 name: forebay
 description: Distributed cache for object stores on the disks of Kubernetes nodes
 type: application
-version: 0.5.0
-appVersion: 0.5.0
+version: 0.6.0
+appVersion: 0.6.0
 # The first version with ValidatingAdmissionPolicies in admissionregistration.k8s.io/v1.
 kubeVersion: ">=1.30.0-0"
