@@ -188,6 +188,12 @@ impl State {
         self.apply(Event::Based { has_version });
     }
 
+    /// Records that the last upload does not count, and has to be repeated in place of `base`.
+    pub(super) fn forget_upload(&mut self, base: Option<Fingerprint>) {
+        self.set_base(base);
+        self.apply(Event::Erased);
+    }
+
     /// Applies a change of the content that a program has made.
     pub(super) fn change(&mut self, event: Event) {
         self.apply(event);

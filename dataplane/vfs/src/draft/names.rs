@@ -59,6 +59,22 @@ impl Draft {
         })
     }
 
+    /// Whether its directory is known to have other keys by now. A stray goes by its key, not by its directory.
+    pub(super) async fn has_moved(&self) -> bool {
+        let vfs = &self.context.vfs;
+        let record = self.record();
+        let Some((dir, name)) = record.place.as_ref().filter(|_| !record.is_scratch()) else {
+            return false;
+        };
+        let Ok((mount, prefix)) = vfs.keys_in(*dir).await else {
+            return false;
+        };
+        let era = vfs.namespace().confirm_loss(|| true).await;
+        (era == Ino(0) || !self.is_stray(era))
+            && mount == record.mount
+            && [&prefix, name.as_bytes()].concat() != record.key
+    }
+
     /// Makes the next upload check the key, which the rename of a directory may have changed.
     pub(crate) fn suspect_move(&self) {
         self.may_have_moved.store(!self.is_scratch(), Relaxed);

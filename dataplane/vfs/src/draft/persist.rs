@@ -18,6 +18,8 @@ use std::{fs::File, sync::Arc};
 
 /// How often an upload reports attributes that a program has set meanwhile.
 const CATCH_UPS: usize = 8;
+/// How often an upload is repeated because its directory was renamed meanwhile.
+const MOVES: usize = 4;
 
 /// The operation that gives the name in `record` an uploaded content.
 pub(crate) fn publication(
@@ -84,9 +86,7 @@ impl Steps for Version<'_> {
             )
             .await;
         if published.as_ref().is_err_and(|error| is_erased(error.code)) {
-            let mut state = self.draft.edit();
-            state.set_base(self.record.stored.clone());
-            state.apply(Event::Erased);
+            self.draft.edit().forget_upload(self.record.stored.clone());
         }
         published
     }
@@ -339,15 +339,39 @@ impl Turn<'_> {
 
     async fn persist_now(&self, file: Arc<File>, revision: Revision) -> Result<()> {
         debug_assert!(self.stands_still(&file));
-        self.follow_move().await?;
-        let (mut record, started_ns) = (self.record(), now_ns());
+        let mut moves = 0;
+        loop {
+            self.follow_move().await?;
+            let mut record = self.record();
+            match self.persist_as(&mut record, file.clone(), revision).await {
+                Err(error)
+                    if error.code == Code::NotFound && moves < MOVES && self.has_moved().await =>
+                {
+                    // The rename may have missed the upload, which then stays under the old key.
+                    moves += 1;
+                    self.edit().forget_upload(record.stored);
+                    self.suspect_move();
+                }
+                persisted => return persisted,
+            }
+        }
+    }
+
+    /// After a conflict, `record` has another name.
+    async fn persist_as(
+        &self,
+        record: &mut DraftRecord,
+        file: Arc<File>,
+        revision: Revision,
+    ) -> Result<()> {
+        let started_ns = now_ns();
         if !self.is_changed() {
             return self.check();
         }
         self.context.before_replacing(record.attr.ino).await?;
         let place = record.place.clone();
         let ino = if record.is_scratch() {
-            self.publish_scratch(&mut record, file, revision).await?
+            self.publish_scratch(record, file, revision).await?
         } else {
             // The rename of a directory may not have brought the data to which an empty file such as `_SUCCESS` belongs.
             // Other errors show when it is published.
@@ -362,7 +386,7 @@ impl Turn<'_> {
             self.context
                 .commit(Version {
                     draft: self,
-                    record: &mut record,
+                    record,
                     file,
                     revision,
                 })
@@ -374,7 +398,7 @@ impl Turn<'_> {
         if let Some(place) = place.filter(|_| was_claimed && record.conflict) {
             self.context.unclaim(&place).await;
         }
-        self.publish_attributes((ino, record), revision, started_ns)
+        self.publish_attributes((ino, record.clone()), revision, started_ns)
             .await?;
         self.check()
     }
@@ -467,7 +491,7 @@ impl Turn<'_> {
             }
         }
         match first {
-            Err(error) if error.code == Code::Stale && !record.conflict => {
+            Err(error) if error.code == Code::Stale => {
                 let dir = self.context.vfs.namespace().present_behavior(self.within());
                 let is_in_table = dir.await.is_ok_and(|dir| dir.table_prefix.is_some());
                 let beside = record.beside(is_in_table).ok_or(error)?;

@@ -168,7 +168,7 @@ async fn commit(context: &Context, draft: Changing<'_>) -> Result<()> {
     {
         let is_hopeless = draft.is_uploaded() || matches!(error.code, Code::NotFound | Code::Stale);
         let refusal = refusal(context, &draft, is_hopeless && draft.writers() == 0).await;
-        let era = context
+        context
             .vfs
             .namespace()
             .confirm_loss(|| refusal.is_some())
@@ -176,11 +176,8 @@ async fn commit(context: &Context, draft: Changing<'_>) -> Result<()> {
         match refusal {
             // The refusal may be about the directory that it has left.
             _ if draft.place() != place => return Err(error),
-            // The worker publishes it by its key.
-            Some(Code::NotFound) if place.is_some_and(|(dir, _)| dir < era) && draft.disown() => {}
-            Some(Code::NotFound) if draft.set_aside(&error).await => draft.give_up().await,
-            // The ticket has ended with the last pod.
-            Some(Code::PermissionDenied) if draft.disown() => {}
+            // Its directory is gone, or its ticket has ended with the last pod. The worker stores it under its key.
+            Some(Code::NotFound | Code::PermissionDenied) if draft.disown() => {}
             _ => return Err(error),
         }
     }

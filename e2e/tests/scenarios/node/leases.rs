@@ -5,6 +5,7 @@ use super::{
     writing::{volume_at, writable_volume},
     *,
 };
+use crate::releases::run;
 use forebay_testkit::s3::{Effect, Fault, Op};
 use std::io::ErrorKind;
 
@@ -40,6 +41,71 @@ fn a_renamed_directory_takes_the_closed_and_open_files_of_another_node() {
             [None, None]
         );
     }
+}
+
+/// Runs a command of the command line, which waits until the leases of the stopped FUSE host have ended.
+fn behind_its_back(node: &Node, words: &str) {
+    let master = node.playground.role("master").next().unwrap();
+    node.process.signal(Signal::STOP);
+    run(master.address.as_ref().unwrap(), words);
+    node.process.signal(Signal::CONT);
+}
+
+#[test]
+fn a_closed_file_is_stored_although_its_directory_was_removed_unnoticed() {
+    let (node, here, mut there) = start("back");
+    there.run("log = open('tmp/log', 'wb', 0); log.write(b'saved')");
+    behind_its_back(&node, "fs rm -r /ns/x/tmp");
+    there.run("log.close()");
+    there.end();
+    node.await_object("tmp/log", b"saved");
+    node.await_clean();
+    for worker in 0..2 {
+        let unsent = fs::read_dir(node.cache(worker, "unsent"));
+        assert_eq!(unsent.into_iter().flatten().count(), 0);
+    }
+    assert_eq!(fs::read(here.join("tmp/log")).unwrap(), b"saved");
+}
+
+#[test]
+fn an_upload_that_a_rename_has_missed_follows_its_directory() {
+    let (node, here, mut there) = start("through");
+    let fault = Fault::new(Effect::Hold).on(Op::Put).below("x/tmp/log");
+    let held = node.world.server.inject(fault);
+    there.send("log = open('tmp/log', 'wb', 0); log.write(b'saved'); log.close()");
+    assert!(held.wait_for_hits(1, PATIENCE));
+    behind_its_back(&node, "fs mv /ns/x/tmp /ns/x/step");
+    held.lift();
+    assert_eq!(there.answer().unwrap(), "ok");
+    there.end();
+    assert_eq!(node.object("step/log").unwrap(), b"saved");
+    assert_eq!(fs::read(here.join("step/log")).unwrap(), b"saved");
+}
+
+#[test]
+fn a_conflict_copy_that_is_replaced_gets_a_conflict_copy() {
+    let (node, here, mut there) = start("back");
+    let copies = || {
+        let mut all = names(&here.join("tmp"));
+        all.retain(|name| name.contains(".conflict-"));
+        all
+    };
+    there.run("log = open('tmp/log', 'wb', 0); log.write(b'1')");
+    node.world.put_bytes("x/tmp/log", b"other");
+    there.run("os.fsync(log)");
+    eventually("the conflict is found", PATIENCE, || copies().len() == 1);
+    let first = copies().remove(0);
+    node.world.put_bytes(&format!("x/tmp/{first}"), b"another");
+    there.run("log.write(b'2')");
+    there.send("log.close()");
+    there.answer();
+    there.end();
+    eventually("both are kept", PATIENCE, || copies().len() == 2);
+    let stored = copies().into_iter();
+    let stored: Vec<_> = stored
+        .map(|name| node.object(&format!("tmp/{name}")).unwrap())
+        .collect();
+    assert_eq!(stored, [&b"another"[..], b"12"]);
 }
 
 #[test]

@@ -50,7 +50,7 @@ fn a_writer_continues_its_own_version() {
 
 #[test]
 #[ignore = "needs the releases: make upgrades"]
-fn a_dirty_file_becomes_unsent_when_another_node_has_renamed_its_directory() {
+fn a_dirty_file_is_stored_below_the_old_name_when_another_node_has_renamed_its_directory() {
     let cluster = Cluster::upgraded(New, New, New);
     let node = &cluster.node;
     node.world.put_bytes("x/old/below/log", b"1");
@@ -58,9 +58,11 @@ fn a_dirty_file_becomes_unsent_when_another_node_has_renamed_its_directory() {
     writer.run("log = open('old/below/log', 'ab', 0)");
     Program::start(&node.attach(&volume_at(node, 1)).unwrap()).run(RENAME_DIRECTORY);
     writer.run("log.write(b'2'); log.close()");
-    eventually("the attempts end", RECOVERY, || {
-        let problems = run(&cluster.masters(), "fs problems /");
-        problems.contains("unsent") && !problems.contains("retrying")
+    eventually("it is stored", RECOVERY, || {
+        let copies = run(&cluster.masters(), "fs ls -R /");
+        copies.contains("log.conflict-")
     });
+    node.await_clean();
+    assert!(!run(&cluster.masters(), "fs problems /").contains("unsent"));
     node.await_object("new/below/log", b"1");
 }
