@@ -1,7 +1,7 @@
 # The suites that `make test` leaves out, because they take long or need other servers. Part of the Makefile.
 
 .PHONY: test-all ci story operator-tests scenarios e2e soak field fsx pjdfstest model outages fuzz \
-	programs test-stores csi-sanity test-package test-cargo-install simulate soak-changes releases \
+	programs test-stores csi-sanity test-package test-cargo-install simulate soak-changes \
 	upgrades fixtures old-kernel upgrade-processes upgrade-kubernetes tutorial
 
 IGNORED = $(NEXTEST) --workspace --run-ignored only
@@ -60,13 +60,7 @@ rm -rf $(CACHE)/model/.cache
 MODEL=$(CACHE)/model $(SCENARIOS) --only model
 endef
 
-# The upgrade from the last commit without certificates. The first run builds that commit.
-define scenarios.clear-text
-$(QUICK) scripts/build-revision 22311e7 $(CACHE)/clear-text
-$(SCENARIOS) --upgrade-from $(CACHE)/clear-text
-endef
-
-$(if $(scenarios.$(VARIANT)),,$(error VARIANT is '$(VARIANT)': use plain, ipv6, spark, hub or clear-text))
+$(if $(scenarios.$(VARIANT)),,$(error VARIANT is '$(VARIANT)': use plain, ipv6, spark or hub))
 scenarios: $(scenarios.needs) $(if $(filter spark,$(VARIANT)),hadoop-jar)
 	$(scenarios.$(VARIANT))
 
@@ -83,26 +77,24 @@ COMMIT_0.4 := b9be1e7d
 COMMIT_0.5 := 507cb0c9
 LAST_RELEASE := 0.5
 
-# Builds each release once.
-releases: release-0.1 release-0.2 release-0.3 release-0.4
+# Builds a release, once: make release-0.5.
 release-%: deps-quick
 	$(if $(COMMIT_$*),,$(error there is no release '$*': use 0.1 to $(LAST_RELEASE)))
 	$(QUICK) scripts/build-revision $(COMMIT_$*) $(RELEASES)/$*
 
 # From the last release and back under load: process by process, and on Kubernetes.
 upgrade-processes: test-build release-$(LAST_RELEASE)
-	RELEASES=$(RELEASES) $(IGNORED) --test scenarios mixed_versions::last_release::
+	RELEASES=$(RELEASES) $(IGNORED) --test scenarios -- mixed_versions:: --skip floor::
 upgrade-kubernetes: test-build tool-kubernetes release-$(LAST_RELEASE)
 	$(SCENARIOS) --release $(RELEASES)/$(LAST_RELEASE)
 
-# Those, and the same for the earlier releases; also their objects and charts on an API server.
-upgrades: upgrade-processes upgrade-kubernetes releases
-	RELEASES=$(RELEASES) $(IGNORED) --test scenarios -- beside_0_1:: mixed_versions:: --skip last_release::
+# Those; 0.4 is refused until it has passed through the last release; 0.1 is stopped and started; stored objects and charts apply.
+upgrades: upgrade-processes upgrade-kubernetes release-0.1 release-0.4
+	RELEASES=$(RELEASES) $(IGNORED) --test scenarios mixed_versions::floor::
 	e2e/cluster/build.sh oldest
 	RELEASES=$(RELEASES) KUBERNETES_BIN=$(CACHE)/kubernetes $(IGNORED) --test it releases::
+	$(SCENARIOS) --release $(RELEASES)/0.4
 	$(SCENARIOS) --release $(RELEASES)/0.1
-	$(SCENARIOS) --release $(RELEASES)/0.2
-	$(SCENARIOS) --release $(RELEASES)/0.3
 
 # Lets the program of a release write the archives that e2e/releases lacks: make fixtures RELEASE=0.4.
 RELEASE ?= $(LAST_RELEASE)

@@ -362,7 +362,6 @@ impl Eviction {
 }
 
 /// Regular check of all cached data. Damaged pages are dropped, and fetched again if their file is pinned or open.
-/// Workers of version 0.2 do not start with other values than the defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Scrub {

@@ -65,7 +65,7 @@ pub struct MastersStatus {
     /// The identity by which workers know the masters. It stays when these lose their metadata.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// Feature level of the cluster. Absent while it is 0, or the masters are older than version 0.4.
+    /// Feature level of the cluster. Absent while it is 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feature_level: Option<u32>,
     /// The last backup that has succeeded.

@@ -10,8 +10,7 @@ use forebay_testkit::{
 };
 use runs::Runs;
 use scenarios::{
-    FROM_CLEAR_TEXT, FROM_FIRST_RELEASE, FROM_LEVEL_0, FROM_LEVEL_1, FROM_RELEASE, ON_REQUEST,
-    SCENARIOS, Scenario,
+    FROM_BELOW_FLOOR, FROM_FIRST_RELEASE, FROM_RELEASE, ON_REQUEST, SCENARIOS, Scenario,
 };
 use std::{iter, path::PathBuf, process::ExitCode, time::Instant};
 
@@ -32,13 +31,10 @@ struct Args {
     #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(SCENARIOS.iter().chain(ON_REQUEST).map(|scenario| scenario.name)))]
     only: Vec<String>,
     /// Only every Nth scenario, starting with the Kth
-    #[arg(long, value_name = "K/N", value_parser = parse_part, conflicts_with_all = ["only", "upgrade_from", "release"])]
+    #[arg(long, value_name = "K/N", value_parser = parse_part, conflicts_with_all = ["only", "release"])]
     part: Option<(usize, usize)>,
-    /// Test only the upgrade from a version without certificates, which `scripts/build-revision` has put into DIR
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["existing", "only"])]
-    upgrade_from: Option<PathBuf>,
     /// Test only the upgrade from the release that `scripts/build-revision` has put into DIR, which is named after its version
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["existing", "only", "upgrade_from"])]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["existing", "only"])]
     release: Option<PathBuf>,
     /// Where the cluster lies [default: ~/.cache/forebay/cluster]
     #[arg(long, value_name = "DIR")]
@@ -77,13 +73,11 @@ fn run() -> anyhow::Result<()> {
 
 impl Args {
     fn scenarios(&self) -> impl Iterator<Item = &'static Scenario> {
-        let all: &'static [Scenario] = match (&self.upgrade_from, &self.release) {
-            (Some(_), _) => &[FROM_CLEAR_TEXT],
-            (_, Some(dir)) if dir.ends_with("0.1") => &[FROM_FIRST_RELEASE],
-            (_, Some(dir)) if dir.ends_with("0.2") => &[FROM_LEVEL_0],
-            (_, Some(dir)) if dir.ends_with("0.3") => &[FROM_LEVEL_1],
-            (_, Some(_)) => &[FROM_RELEASE],
-            (None, None) => SCENARIOS,
+        let all: &'static [Scenario] = match &self.release {
+            Some(dir) if dir.ends_with("0.1") => &[FROM_FIRST_RELEASE],
+            Some(dir) if dir.ends_with("0.4") => &[FROM_BELOW_FLOOR],
+            Some(_) => &[FROM_RELEASE],
+            None => SCENARIOS,
         };
         let is_named = move |scenario: &&Scenario| self.only.iter().any(|it| it == scenario.name);
         let (part, parts) = self.part.unwrap_or((1, 1));
@@ -122,7 +116,7 @@ impl Args {
         let seconds = || started.elapsed().as_secs();
         println!("cluster of {} nodes after {} s", self.nodes, seconds());
         let mut manifests = PathBuf::from(MANIFESTS);
-        if let Some(earlier) = self.upgrade_from.as_ref().or(self.release.as_ref()) {
+        if let Some(earlier) = &self.release {
             cluster.import(&std::path::absolute(earlier.join("forebay.tar"))?)?;
             manifests = earlier.join(MANIFESTS);
         }

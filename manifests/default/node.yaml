@@ -198,9 +198,8 @@ spec:
           limits: {memory: 1Gi}
         securityContext:
           # SYS_ADMIN: FUSE passthrough requires it. The process forbids itself to mount, to enter namespaces and
-          # to start programs. DAC_OVERRIDE: the sockets of workers belong to their user. FOWNER and LEASE: so do
-          # the files that version 0.2 lets the kernel write in passthrough.
-          capabilities: {drop: [ALL], add: [SYS_ADMIN, DAC_OVERRIDE, FOWNER, LEASE]}
+          # to start programs. DAC_OVERRIDE: the sockets of workers belong to their user.
+          capabilities: {drop: [ALL], add: [SYS_ADMIN, DAC_OVERRIDE]}
           # Ordinary containers may not use the descriptors that workers pass.
           seLinuxOptions: {type: spc_t}
           seccompProfile: {type: RuntimeDefault}

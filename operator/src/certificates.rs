@@ -71,8 +71,6 @@ pub(crate) struct Options {
     pub(crate) listen: SocketAddr,
     /// The operator's own namespace.
     pub(crate) namespace: String,
-    /// Whether there may be processes without certificates.
-    pub(crate) clear_text: bool,
 }
 
 /// Opens the authority, creating it if there is none, and issues certificates until shutdown.
@@ -81,11 +79,7 @@ pub(crate) async fn start(
     options: Options,
     shutdown: &Shutdown,
 ) -> std::result::Result<CertificateAuthority, ConfigError> {
-    let Options {
-        listen,
-        namespace,
-        clear_text,
-    } = options;
+    let Options { listen, namespace } = options;
     let client = &admission.client;
     let open = || async {
         let authority = authority(client, &namespace).await?;
@@ -96,7 +90,7 @@ pub(crate) async fn start(
     let authority = patiently("masters, workers and nodes get no certificates", open).await;
     let authority = Arc::new(authority);
     let identity = Arc::new(Identity::default());
-    show(&authority, &identity, &namespace, clear_text);
+    show(&authority, &identity, &namespace);
     let transport = Transport::Tls(identity.clone());
     let server = Server::bind(&Address::Tcp(listen.to_string()), &transport).await?;
     let server = server.guarded(may_call).open();
@@ -105,7 +99,6 @@ pub(crate) async fn start(
         client: client.clone(),
         namespace: namespace.clone(),
         authority: authority.clone(),
-        clear_text,
         room: Semaphore::new(AT_ONCE),
     };
     let service = CertificatesServer::new(service).max_decoding_message_size(REQUEST_MOST);
@@ -114,7 +107,7 @@ pub(crate) async fn start(
     shutdown.spawn(async move {
         loop {
             sleep(RENEWAL).await;
-            show(&authority, &identity, &namespace, clear_text);
+            show(&authority, &identity, &namespace);
         }
     });
     Ok(CertificateAuthority {
@@ -125,7 +118,7 @@ pub(crate) async fn start(
 }
 
 /// Gives the operator a new certificate.
-fn show(authority: &Authority, identity: &Identity, namespace: &str, clear_text: bool) {
+fn show(authority: &Authority, identity: &Identity, namespace: &str) {
     let shown = authority
         .equip(&operator(namespace), LIFETIME)
         .map_err(|error| error.to_string())
@@ -134,7 +127,6 @@ fn show(authority: &Authority, identity: &Identity, namespace: &str, clear_text:
                 chain,
                 key,
                 authorities: authority.certificate().to_owned(),
-                clear_text,
             };
             identity.show(&certificate).map_err(|e| e.to_string())
         });
@@ -195,7 +187,6 @@ struct Issuer {
     client: Client,
     namespace: String,
     authority: Arc<Authority>,
-    clear_text: bool,
     room: Semaphore,
 }
 
@@ -234,7 +225,6 @@ impl Certificates for Issuer {
         Ok(Response::new(IssueResponse {
             certificate,
             authorities: self.authority.certificate().to_owned(),
-            clear_text: self.clear_text,
         }))
     }
 

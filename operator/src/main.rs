@@ -58,10 +58,6 @@ struct Flags {
     /// Address on which to serve the console, for `kubectl forebay`
     #[arg(long, env = "FOREBAY_OPERATOR_CONSOLE", default_value = "[::]:7304")]
     console: SocketAddr,
-    /// Let masters, workers and FUSE hosts connect in clear text to those that have no certificate. Also suspends
-    /// tickets and changes of mounts. Only while upgrading from a development build between 0.1 and 0.2
-    #[arg(long, env = "FOREBAY_OPERATOR_CLEAR_TEXT")]
-    clear_text: bool,
     /// IP address of this pod, through which the API server and under stores reach the webhooks
     /// [default: no webhooks]
     #[arg(long, env = "FOREBAY_OPERATOR_POD_IP")]
@@ -123,7 +119,6 @@ async fn run(flags: Flags) -> Result<bool, String> {
         pod_ip: flags.pod_ip,
         placements: Arc::default(),
         certificates: flags.certificates,
-        clear_text: flags.clear_text,
         dial: Arc::new(|names, id| Ok(names.address(id))),
     };
     let shutdown = Shutdown::new();

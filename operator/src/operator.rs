@@ -82,8 +82,6 @@ pub struct Settings {
     pub placements: Arc<Placements>,
     /// Address on which certificates are issued.
     pub certificates: SocketAddr,
-    /// Whether masters, workers and FUSE hosts may be of a version without certificates.
-    pub clear_text: bool,
     /// Addresses of masters.
     pub dial: Dial,
 }
@@ -146,7 +144,6 @@ impl Operator {
         let options = certificates::Options {
             listen: self.settings.certificates,
             namespace: namespace.clone(),
-            clear_text: self.settings.clear_text,
         };
         let authority = tokio::select! {
             started = certificates::start(&admission, options, &self.shutdown) => started?,
@@ -324,7 +321,6 @@ impl Operator {
         let monitor = MasterMonitor::new(
             dialer,
             dial,
-            self.settings.clear_text,
             queues.clone(),
             secrets.clone(),
             &informers,

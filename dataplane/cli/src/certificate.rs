@@ -28,8 +28,6 @@ use tonic::transport::Channel;
 
 /// Pause between renewals. A certificate is valid for a month.
 const RENEWAL: Duration = Duration::from_hours(24);
-/// The same while clear text is allowed, which should end with the upgrade.
-const RENEWAL_IN_UPGRADE: Duration = Duration::from_mins(5);
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_mins(5));
 /// Failures are worth a warning from this pause on: the API server learns late what a pod's address is.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -125,13 +123,9 @@ async fn keep(tls: TlsConfig, host: String, identity: Arc<Identity>) -> Renamed 
             tracing::debug!(%why, "cannot use the certificate of before");
         }
         let pause = match renewed {
-            Ok(clear_text) => {
+            Ok(()) => {
                 failures = 0;
-                if clear_text {
-                    RENEWAL_IN_UPGRADE
-                } else {
-                    RENEWAL
-                }
+                RENEWAL
             }
             Err(why) => {
                 failures += 1;
@@ -193,20 +187,20 @@ fn told(identity: &Identity) {
     }
 }
 
-/// Requests a certificate, shows it and keeps it. Returns whether clear text is allowed.
+/// Requests a certificate, shows it and keeps it.
 async fn renew(
     issuer: &IssuerConfig,
     host: &str,
     files: &Files,
     identity: &Identity,
-) -> anyhow::Result<bool> {
+) -> anyhow::Result<()> {
     let certificate = request(issuer, host).await?;
     identity.show(&certificate)?;
     told(identity);
     if let Err(error) = files.write(&certificate, &account(&issuer.token).unwrap_or_default()) {
         tracing::warn!(dir = %files.0.display(), %error, "cannot keep the certificate: the next start needs the operator");
     }
-    Ok(certificate.clear_text)
+    Ok(())
 }
 
 /// The uid of the ServiceAccount of this pod. A namespace that is restored from a backup has other ones.
@@ -261,7 +255,6 @@ async fn request(issuer: &IssuerConfig, host: &str) -> anyhow::Result<Certificat
         chain: answer.certificate,
         key: pem::encode(&Pem::new("PRIVATE KEY", kept.as_ref())),
         authorities: answer.authorities,
-        clear_text: answer.clear_text,
     })
 }
 
@@ -279,7 +272,7 @@ impl Files {
     const AUTHORITIES: &str = "ca.crt";
     const ACCOUNT: &str = "account";
 
-    /// Whether the certificate was issued to a pod with this ServiceAccount. Version 0.4 has not recorded that.
+    /// Whether the certificate was issued to a pod with this ServiceAccount. A stored one may not say.
     fn is_of(&self, account: Option<&str>) -> bool {
         read(&self.0.join(Self::ACCOUNT))
             .ok()
@@ -293,7 +286,6 @@ impl Files {
             chain: read(Self::CHAIN)?,
             key: read(Self::KEY)?,
             authorities: read(Self::AUTHORITIES)?,
-            clear_text: false,
         })
     }
 
@@ -346,7 +338,6 @@ mod tests {
             chain: String::new(),
             key: String::new(),
             authorities: String::new(),
-            clear_text: false,
         };
         files.write(&certificate, "first").unwrap();
         assert!(files.is_of(account_of("first").as_deref()));

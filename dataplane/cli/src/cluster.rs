@@ -112,8 +112,7 @@ fn cluster_path(local: &Path) -> Result<Bytes, Failure> {
     let below = MountTable::read()?.path_on_device(&real);
     let below =
         below.ok_or_else(|| fail(&"its mount is not in the mount table: use --master ADDRESS"))?;
-    // An older FUSE host does not say.
-    let root = xattr(local, ROOT_XATTR).map_or(Bytes::from("/"), Bytes::from);
+    let root = Bytes::from(xattr(local, ROOT_XATTR)?);
     Ok(join_path(root, &below))
 }
 

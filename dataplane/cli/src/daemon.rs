@@ -177,7 +177,7 @@ pub(crate) async fn node(file: &Path) -> Result<(), Failure> {
     // What is known of volumes is served meanwhile.
     let dialer = certificate::dialer(config.tls.clone(), false, None, &shutdown);
     let host = NodeHost::start(&config, &dialer, &mut registry, &shutdown).await?;
-    serve_http(config.http, registry, &shutdown).await?;
+    serve_http_unless(config.http, registry, host.readiness(), &shutdown).await?;
     print_ready(&config.socket.display().to_string());
     stop.wait().await;
     tokio::select! {
@@ -252,10 +252,24 @@ async fn serve_http(
     registry: Registry,
     shutdown: &Shutdown,
 ) -> Result<(), Failure> {
+    serve_http_unless(listen, registry, Arc::new(|| None), shutdown).await
+}
+
+/// Serves metrics and probes. The process is ready until it stops, unless `fault` says why not.
+async fn serve_http_unless(
+    listen: Option<SocketAddr>,
+    registry: Registry,
+    fault: http::Readiness,
+    shutdown: &Shutdown,
+) -> Result<(), Failure> {
     let Some(listen) = listen else { return Ok(()) };
     let serving = shutdown.clone();
-    let readiness: http::Readiness =
-        Arc::new(move || serving.has_begun().then(|| "stopping".to_owned()));
+    let readiness: http::Readiness = Arc::new(move || {
+        serving
+            .has_begun()
+            .then(|| "stopping".to_owned())
+            .or_else(&*fault)
+    });
     http::serve(listen, Arc::new(registry), readiness, shutdown).await?;
     Ok(())
 }

@@ -1,12 +1,7 @@
 //! `forebay drain`: copies the cached files of a worker to the others.
 
 use crate::{
-    args::DrainArgs,
-    cluster::shown,
-    failure::Failure,
-    jobs::{explain, to_json},
-    output,
-    progress::View,
+    args::DrainArgs, cluster::shown, failure::Failure, jobs::to_json, output, progress::View,
     signal::StopSignals,
 };
 use forebay_proto::v1::{DrainRequest, Job, job::State};
@@ -34,11 +29,7 @@ pub(crate) async fn run(dialer: &Dialer, args: &DrainArgs) -> Result<(), Failure
             };
             async move { admin.drain(request).await }
         };
-        let job = master
-            .retrying("drain", ask)
-            .await
-            .map_err(explain)?
-            .into_inner();
+        let job = master.retrying("drain", ask).await?.into_inner();
         starts_pass = false;
         if !matches!(job.state(), State::Waiting | State::Running) {
             break job;

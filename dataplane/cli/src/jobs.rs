@@ -6,10 +6,8 @@ use crate::{
     failure::Failure,
     output,
 };
-use forebay_client::Error;
 use forebay_proto::v1::{CancelJobRequest, Job, JobsRequest, job::State};
 use forebay_rpc::Dialer;
-use forebay_types::Code;
 use indicatif::HumanDuration;
 use serde_json::json;
 use std::time::Duration;
@@ -23,7 +21,7 @@ pub(crate) async fn run(dialer: &Dialer, args: &JobsArgs) -> Result<(), Failure>
                 let mut admin = master.admin();
                 async move { admin.jobs(JobsRequest {}).await }
             };
-            let listed = master.retrying("jobs", ask).await.map_err(explain)?;
+            let listed = master.retrying("jobs", ask).await?;
             let jobs = listed.into_inner().jobs;
             if args.cluster.json {
                 for job in &jobs {
@@ -38,7 +36,7 @@ pub(crate) async fn run(dialer: &Dialer, args: &JobsArgs) -> Result<(), Failure>
                 let mut admin = master.admin();
                 async move { admin.cancel_job(CancelJobRequest { id }).await }
             };
-            master.retrying("cancel", ask).await.map_err(explain)?;
+            master.retrying("cancel", ask).await?;
             if args.cluster.json {
                 println!("{}", json!({ "cancelled": id }));
             } else {
@@ -47,13 +45,6 @@ pub(crate) async fn run(dialer: &Dialer, args: &JobsArgs) -> Result<(), Failure>
         }
     }
     Ok(())
-}
-
-pub(crate) fn explain(error: Error) -> Failure {
-    if error.code != Code::Unsupported {
-        return error.into();
-    }
-    Failure::run("the masters are too old for this command: upgrade them")
 }
 
 fn state(job: &Job) -> String {

@@ -86,9 +86,6 @@ struct Member {
     id: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     leader: Option<bool>,
-    /// The name of `leader` in version 0.1.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    leads: Option<bool>,
     /// gRPC address; FUSE hosts have none.
     #[serde(skip_serializing_if = "Option::is_none")]
     address: Option<Address>,
@@ -243,7 +240,6 @@ impl Cluster {
         for (member, peer) in self.members.iter_mut().zip(&peers) {
             member.id = Some(peer.id);
             member.leader = Some(peer.id == leader);
-            member.leads = member.leader;
         }
         Ok(addresses)
     }
@@ -287,7 +283,6 @@ impl Cluster {
             pid,
             id: None,
             leader: None,
-            leads: None,
             address: address.cloned(),
             http,
             mount_point: mount_point.map(Path::to_owned),

@@ -91,8 +91,6 @@ async fn status(dialer: &Dialer, master: &Master, json: bool) -> Result<(), Fail
                     "address": member.address,
                     "voter": member.voter,
                     "leader": member.node == quorum.leader,
-                    // The name in version 0.1.
-                    "leads": member.node == quorum.leader,
                     "applied": status.as_ref().map(|s| s.applied),
                     "committed": status.as_ref().map(|s| s.committed),
                 })

@@ -40,10 +40,8 @@ async fn obstacle(issuer: &IssuerConfig) -> anyhow::Result<Option<String>> {
     let (mut operator, token) = connect(issuer)?;
     match timeout(ANSWER, operator.succession(SuccessionRequest { token })).await? {
         Ok(answer) => Ok(Some(answer.into_inner().obstacle).filter(|why| !why.is_empty())),
-        // An earlier version of the operator, or the pod has no CacheCluster any more.
-        Err(status) if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) => {
-            Ok(None)
-        }
+        // The pod has no CacheCluster any more.
+        Err(status) if status.code() == Code::PermissionDenied => Ok(None),
         // Also if the token has expired: the last answer still counts.
         Err(status) => anyhow::bail!("{}", status.message()),
     }

@@ -4,19 +4,14 @@ use crate::{
     args::{UpgradeArgs, UpgradeCommand},
     failure::Failure,
     output,
-    quorum::leader_view,
 };
-use forebay_client::Error;
 use forebay_proto::v1::{FinishUpgradeRequest, LevelsRequest, LevelsResponse};
 use forebay_rpc::Dialer;
-use forebay_types::Code;
 use serde_json::json;
 
 pub(crate) async fn run(dialer: &Dialer, args: &UpgradeArgs) -> Result<(), Failure> {
     let (UpgradeCommand::Status(mount) | UpgradeCommand::Finish(mount)) = &args.command;
     let master = args.cluster.master_at(dialer, &mount.path)?;
-    // An older follower would not know the call, instead of naming the leader.
-    leader_view(&master).await?;
     match args.command {
         UpgradeCommand::Status(_) => {
             let ask = || {
@@ -24,7 +19,7 @@ pub(crate) async fn run(dialer: &Dialer, args: &UpgradeArgs) -> Result<(), Failu
                 async move { admin.levels(LevelsRequest {}).await }
             };
             let levels = master.retrying("upgrade status", ask).await;
-            show(&levels.map_err(explain)?.into_inner(), args.cluster.json);
+            show(&levels?.into_inner(), args.cluster.json);
         }
         UpgradeCommand::Finish(_) => {
             let ask = || {
@@ -32,7 +27,7 @@ pub(crate) async fn run(dialer: &Dialer, args: &UpgradeArgs) -> Result<(), Failu
                 async move { admin.finish_upgrade(FinishUpgradeRequest {}).await }
             };
             let finished = master.retrying("upgrade finish", ask).await;
-            let level = finished.map_err(explain)?.into_inner().level;
+            let level = finished?.into_inner().level;
             if args.cluster.json {
                 println!("{}", json!({ "level": level }));
             } else {
@@ -43,15 +38,6 @@ pub(crate) async fn run(dialer: &Dialer, args: &UpgradeArgs) -> Result<(), Failu
         }
     }
     Ok(())
-}
-
-fn explain(error: Error) -> Failure {
-    if error.code != Code::Unsupported {
-        return error.into();
-    }
-    Failure::run(
-        "the leader runs a version without feature levels, so the cluster has level 0: upgrade all masters first",
-    )
 }
 
 fn show(levels: &LevelsResponse, as_json: bool) {

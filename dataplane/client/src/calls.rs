@@ -4,7 +4,6 @@
 //! The stream is opened by the first call, and reopened by the first call after it broke. Calls in
 //! flight then fail with `Unavailable`, and the caller may repeat them.
 
-use crate::compat;
 use forebay_proto::{
     MAX_BATCH, MAX_BATCH_BYTES,
     convert::{code_of, status, to_any_voter},
@@ -45,13 +44,8 @@ impl Route {
             Route::Leader(channel) => (channel, Request::new(outgoing)),
             Route::AnyVoter(channel) => (channel, to_any_voter(outgoing)),
         };
-        let mut client =
-            MetadataClient::new(channel.clone()).max_decoding_message_size(MAX_MESSAGE);
-        let answers = client.calls(request).await?;
-        if !compat::has_level(&answers) {
-            compat::refuse_master(channel).await?;
-        }
-        Ok(answers.into_inner())
+        let mut client = MetadataClient::new(channel).max_decoding_message_size(MAX_MESSAGE);
+        Ok(client.calls(request).await?.into_inner())
     }
 }
 

@@ -107,8 +107,6 @@ pub struct Keep {
     pub is_modified: bool,
     /// Where it has changed; `None`: anywhere.
     pub changes: Option<Changes>,
-    /// The under store has everything that is known of it, but a mapping may write to it unseen. It does not count as dirty.
-    pub is_clean: bool,
     /// Since when the under store has lacked something that was acknowledged, nanoseconds since the Unix epoch.
     pub since_ns: i64,
 }
@@ -184,7 +182,6 @@ pub enum LeaseEvent {
 /// once on its own thread before spawning them.
 #[async_trait]
 pub trait LocalWorker: Send + Sync + 'static {
-    /// `Unsupported`: the worker is older than version 0.5.
     async fn id(&self) -> Result<WorkerId>;
 
     /// Returns a lease and a descriptor; the file is created without pages if it is not cached.
@@ -284,7 +281,7 @@ pub trait LocalWorker: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Which of the caller's dirty files it has to commit now. `Unsupported`: the worker is of version 0.2.
+    /// Which of the caller's dirty files it has to commit now.
     async fn due(&self, _ask: Due) -> Result<Vec<ContentId>> {
         Err(cannot_write())
     }

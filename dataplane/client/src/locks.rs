@@ -62,11 +62,8 @@ pub async fn sharing(
                 .await
         }
     };
-    match master.retrying("ask for cluster locks", ask).await {
-        Ok(answer) => Ok(answer.into_inner()),
-        Err(error) if error.code == Code::Unsupported => Ok(v1::LocksEnabledResponse::default()),
-        Err(error) => Err(error),
-    }
+    let answer = master.retrying("ask for cluster locks", ask).await?;
+    Ok(answer.into_inner())
 }
 
 impl LockSession {

@@ -6,8 +6,7 @@
 //! election.
 
 use crate::{
-    Calls, Error, Result, Voter, call::error_of, compat, liveness::LivenessProbe,
-    voter::VoterChoice,
+    Calls, Error, Result, Voter, call::error_of, liveness::LivenessProbe, voter::VoterChoice,
 };
 use backon::{BackoffBuilder, ExponentialBuilder};
 use forebay_proto::{
@@ -353,16 +352,6 @@ impl Master {
             }
         }
         .boxed()
-    }
-
-    /// Fails if the present master runs version 0.1. For answers without a feature level.
-    pub async fn refuse_first_release(&self) -> Result<()> {
-        // That version has no certificates, and a worker with one may not make the call.
-        if self.group.dialer.transport().principal().is_some() {
-            return Ok(());
-        }
-        let probed = compat::refuse_master(self.channel()).await;
-        probed.map_err(|status| error_of(&self.address(), "connect", &status))
     }
 
     /// The liveness of the master that calls go to.

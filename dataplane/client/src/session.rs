@@ -1,6 +1,6 @@
 //! A session with the masters: operations on the namespace that take effect exactly once, however often they are sent.
 
-use crate::{Error, Result, call::after_renames, compat, master::Master, sequence::Sequence};
+use crate::{Error, Result, call::after_renames, master::Master, sequence::Sequence};
 use forebay_proto::{convert::status, operation::operation_to_wire, v1};
 use forebay_types::{Attr, Code, Level, Op, RequestId, SessionId};
 use parking_lot::Mutex;
@@ -32,7 +32,6 @@ pub struct Session {
 struct Shared {
     client: String,
     cluster: String,
-    level: Level,
     numbering: Mutex<Numbering>,
     /// A number was freed.
     ended: Notify,
@@ -53,7 +52,6 @@ impl Session {
             shared: Arc::new(Shared {
                 client: client.to_owned(),
                 cluster: opened.cluster,
-                level: Level(opened.level),
                 numbering: Mutex::new(Numbering {
                     id: SessionId(opened.session),
                     sequence: Sequence::new(),
@@ -75,11 +73,6 @@ impl Session {
     /// The cluster's identity.
     pub fn cluster(&self) -> &str {
         &self.shared.cluster
-    }
-
-    /// The feature level that the cluster had when the session was first opened.
-    pub fn first_level(&self) -> Level {
-        self.shared.level
     }
 
     /// Its number.
@@ -220,9 +213,9 @@ async fn open(master: &Master, client: &str) -> Result<v1::OpenSessionResponse> 
                 .await
         }
     };
-    let opened = master.retrying("session", ask).await?;
-    if !compat::has_level(&opened) {
-        master.refuse_first_release().await?;
+    let opened = master.retrying("session", ask).await?.into_inner();
+    match Level(opened.level).refuse_cluster() {
+        Some(why) => Err(Error::new(Code::UpgradePending, why)),
+        None => Ok(opened),
     }
-    Ok(opened.into_inner())
 }

@@ -205,7 +205,7 @@ impl Digests {
     pub fn toggle(&mut self, worker: &WorkerInfo) {
         let address = xxh3_64_with_seed(worker.address.to_string().as_bytes(), worker.id.0);
         let mut digest = xxh3_64_with_seed(&worker.capacity.to_le_bytes(), address);
-        // Without a zone, it is that of earlier versions.
+        // Clients of the previous release compute the same digest.
         if worker.zone != v1::Zone::default() {
             digest = xxh3_64_with_seed(&worker.zone.encode_to_vec(), digest);
         }

@@ -1,5 +1,4 @@
 use crate::{
-    compat::ReadSupport,
     lanes::{IDLE, Lanes, Load},
     read_streams::{Pieces, ReadStreams},
 };
@@ -30,11 +29,7 @@ pub struct WorkerPool {
 }
 
 /// What carries bytes to and from one worker.
-#[derive(Debug)]
-struct Peer {
-    lanes: Mutex<Lanes<ReadStreams>>,
-    support: ReadSupport,
-}
+type Peer = Mutex<Lanes<ReadStreams>>;
 
 impl WorkerPool {
     pub fn new(dialer: &Dialer) -> WorkerPool {
@@ -79,7 +74,7 @@ impl WorkerPool {
     ) -> BoxFuture<'static, Result<Pieces, Status>> {
         let peer = self.peer(address);
         let (lane, load) = self.lane(&peer, address, request.length);
-        Box::pin(async move { Ok(counted(peer.support.read(&lane, request).await?, load)) })
+        Box::pin(async move { Ok(counted(lane.read(&request).await?, load)) })
     }
 
     /// Makes a call that moves `bytes` in either direction, apart from the connection for other calls.
@@ -99,10 +94,7 @@ impl WorkerPool {
 
     fn peer(&self, address: &Address) -> Arc<Peer> {
         let Ok(peer) = self.peers.get_or_insert_with(address, || {
-            Ok::<_, Infallible>(Arc::new(Peer {
-                lanes: Mutex::new(Lanes::new()),
-                support: ReadSupport::default(),
-            }))
+            Ok::<_, Infallible>(Arc::new(Mutex::new(Lanes::new())))
         });
         peer
     }
@@ -114,11 +106,11 @@ impl WorkerPool {
         {
             *swept = now;
             for (_, peer) in self.peers.iter() {
-                peer.lanes.lock().close_idle(now);
+                peer.lock().close_idle(now);
             }
         }
         let connect = || ReadStreams::new(self.dialer.channel_to_named(address));
-        peer.lanes.lock().choose(bytes, now, connect)
+        peer.lock().choose(bytes, now, connect)
     }
 
     fn channel(&self, address: &Address) -> Channel {

@@ -14,7 +14,6 @@ use forebay_client::{
 use forebay_proto::v1;
 use forebay_rpc::Dialer;
 use forebay_types::{Code, ContentVersion, FileId, FileRef, Fingerprint, Ino, MountId};
-use futures::FutureExt as _;
 use master::FakeMaster;
 use prost::Message;
 use std::{
@@ -119,7 +118,7 @@ async fn a_random_reader_fetches_what_it_asks_for() {
 }
 
 #[tokio::test]
-async fn reads_share_a_stream_even_after_failures_unless_the_worker_is_old() {
+async fn reads_share_a_stream_even_after_failures() {
     let f = fixture();
     let (reader, workers) = readers(&f, 1);
     let conduct = &workers[0].conduct;
@@ -135,23 +134,8 @@ async fn reads_share_a_stream_even_after_failures_unless_the_worker_is_old() {
         }
         conduct.calls.swap(0, Ordering::Relaxed)
     };
-    assert_eq!(
-        calls_for(1..51).await,
-        2,
-        "one to learn the version, and the stream"
-    );
+    assert_eq!(calls_for(1..51).await, 1);
     assert_eq!(calls_for(51..101).await, 0);
-
-    conduct.is_old.store(true, Ordering::Relaxed);
-    conduct.hangs.store(true, Ordering::Relaxed);
-    let abandoned = file(101, 1_000);
-    assert!(reader.read(&abandoned, 0..1_000).now_or_never().is_none());
-    conduct.hangs.store(false, Ordering::Relaxed);
-    assert_eq!(
-        calls_for(102..112).await,
-        21,
-        "one that is refused, and one for each read"
-    );
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! The configuration files of the daemons: keys and defaults, declared once for the daemons that read
 //! them and the operator that writes them.
 //!
-//! A key that is not needed is not written, so that a daemon of an earlier version, which refuses keys
+//! A key that is not needed is not written, so that a daemon of the previous release, which refuses keys
 //! that it does not know, can read the file. How files and environment variables are loaded:
 //! `forebay_service::config`. What values a daemon accepts is checked by its own crate.
 

@@ -24,7 +24,7 @@ pub struct MasterConfig {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub join: Vec<Address>,
     /// The cluster that this master belongs to. With it, empty masters wait for the operator instead of founding another one.
-    /// It is read from a file beside the configuration, because earlier versions would refuse the key.
+    /// It is read from a file beside the configuration, whose change restarts no master.
     #[serde(skip)]
     pub cluster: Option<String>,
     /// Address on which `/metrics`, `/healthz` and `/readyz` are served. Absent: not served.

@@ -129,7 +129,7 @@ fn scrub_bandwidth() -> ByteSize {
     ByteSize(20 << 20)
 }
 
-/// Such values are left out, so that an older worker can read the file.
+/// Such values are left out, so that a worker of the previous release can read the file.
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

@@ -44,12 +44,6 @@ impl From<Status> for Refusal {
                 StatusCode::BAD_REQUEST
             }
             Code::QuotaExceeded => StatusCode::TOO_MANY_REQUESTS,
-            _ if failed.code() == tonic::Code::Unimplemented => {
-                return Refusal::new(
-                    StatusCode::NOT_IMPLEMENTED,
-                    "the masters are too old for this: upgrade them",
-                );
-            }
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
         Refusal::new(status, shown(failed.message().as_bytes()))

@@ -170,7 +170,7 @@ pub struct WorkerRow {
     pub node: String,
     #[serde(default)]
     pub address: String,
-    /// Empty if the worker does not answer, or is older than version 0.5.
+    /// Empty if the worker does not answer.
     #[serde(default)]
     pub version: String,
     pub state: String,

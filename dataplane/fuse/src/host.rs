@@ -81,12 +81,11 @@ impl FuseHost {
             let device = Device::default();
             if config.writable {
                 let with = Writable {
-                    queue: None,
                     nodes: memory_file(None, "nodes", "").await?,
                     log: None,
                     is_inherited: false,
                 };
-                fs = fs.writable(with, |number| BackingFile::adopt(&device, number)).await?;
+                fs = fs.writable(with).await?;
             }
             fs.resume_dirty().await.context(
                 "cannot resume the files that the under store does not have; they stay in the cache, so start again",

@@ -73,16 +73,6 @@ fn read(record: Record, is_legacy: bool) -> anyhow::Result<Dumped> {
     })
 }
 
-fn proposal_to_json(proposal: &Proposal) -> Value {
-    let mut fields = json!(proposal);
-    // The name and form in version 0.1.
-    fields["change"] = match &proposal.command {
-        Command::Op(op) => json!(op),
-        command => json!(command),
-    };
-    fields
-}
-
 impl Dumped {
     /// One line for people.
     pub fn describe(&self) -> String {
@@ -106,10 +96,7 @@ impl Dumped {
         let content = match &self.content {
             Content::Empty => json!({ "kind": "empty" }),
             Content::Membership(change) => json!({ "kind": "membership", "change": change }),
-            Content::Command(_) => {
-                let commands: Vec<_> = self.proposals.iter().map(proposal_to_json).collect();
-                json!({ "kind": "commands", "commands": commands })
-            }
+            Content::Command(_) => json!({ "kind": "commands", "commands": self.proposals }),
         };
         json!({ "index": self.index, "term": self.term, "content": content })
     }

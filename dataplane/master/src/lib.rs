@@ -208,7 +208,6 @@ impl Master {
                 metadata,
                 RegistryService {
                     authorizer: authorizer.clone(),
-                    dialer: dialer.clone(),
                     leadership: leadership.clone(),
                     metrics: metrics.clone(),
                 },

@@ -272,15 +272,16 @@ impl Command {
     pub fn level(&self) -> Level {
         // No wildcard: a new command must name a level that no release has.
         match self {
-            Command::StartListedWarmup { .. } | Command::MoveContent { .. } => Level::V0_5,
-            Command::StartEra { .. }
+            Command::StartListedWarmup { .. }
+            | Command::MoveContent { .. }
+            | Command::StartEra { .. }
             | Command::Describe { .. }
             | Command::ReleaseLost
             | Command::Freeze { .. }
             | Command::FinishFreeze { .. }
             | Command::ReportChanged { .. }
-            | Command::AdvanceWarmup { .. } => Level::V0_4,
-            Command::Legacy(_)
+            | Command::AdvanceWarmup { .. }
+            | Command::Legacy(_)
             | Command::FollowWarmup { .. }
             | Command::Lock(_)
             | Command::AddUsage(_)
@@ -289,11 +290,7 @@ impl Command {
             | Command::ForgetRelocations { .. }
             | Command::Deletion { .. }
             | Command::Renamed(_)
-            | Command::AdvanceRename {
-                step: RenameStep::Uncopied(_) | RenameStep::Undo,
-                ..
-            } => Level::V0_3,
-            Command::InitCluster { .. }
+            | Command::InitCluster { .. }
             | Command::OpenSession { .. }
             | Command::ExpireSessions { .. }
             | Command::Mount { .. }
@@ -314,7 +311,7 @@ impl Command {
             | Command::SetDetails { .. }
             | Command::ForgetContents { .. }
             | Command::BeginRename { .. }
-            | Command::AdvanceRename { .. } => Level::BASE,
+            | Command::AdvanceRename { .. } => Level::FLOOR,
             Command::Op(op) | Command::Made { op, .. } => op.level(),
             Command::AsOf { command, .. } => command.level(),
             Command::RaiseLevel { level } => *level,

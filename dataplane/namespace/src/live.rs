@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use forebay_meta::Meta;
-use forebay_types::{FileRef, Ino, Level, LiveFiles, MountId, Op};
+use forebay_types::{FileRef, Ino, LiveFiles, MountId, Op};
 use quick_cache::sync::Cache;
 use std::sync::Arc;
 
@@ -43,7 +43,6 @@ fn first(meta: &Meta, ino: Ino) -> Result<Ino> {
 /// Records in a publication that its content starts with that of the inode `extends`.
 pub(crate) fn continue_from(meta: &Meta, extends: Ino, op: &mut Op) -> Result<()> {
     if let Op::Publish { parent, name, content, details, .. } = op
-&& meta.level() >= Level::V0_4
 && let Some(present) = meta.lookup(*parent, name)?
 // A comparison may have found the upload first. Any other version may have appends of its own.
 && (present.ino == extends || present.serial == present.ino && meta.file_ref(present.ino)?.is_some_and(|file| file.fingerprint == *content))

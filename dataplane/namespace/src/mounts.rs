@@ -7,7 +7,6 @@ use crate::{
 use fixed::Commit;
 use forebay_meta::{Command, Meta, Mount, Reply, Usage};
 use forebay_proto::v1::mount_request::Before;
-use forebay_types::Level;
 use forebay_types::{
     Code, MountId, MountSpec, Name, Side, SyncPolicy, mount_option::COMMIT, policy::is_within,
 };
@@ -91,7 +90,6 @@ impl Mounts {
         let (delayed, opened): (Vec<Opened>, Vec<Opened>) = opened.into_iter().partition(|m| {
             !m.reachable && replaces(&have, &m.spec)
                 || option_above(&m.spec, self.meta.level()).is_some()
-                || self.awaits_generations(&m.spec)
                 || fixed::commit(&m.spec, self.spec_at(&m.spec.path).as_deref(), "")
                     == Commit::Unknown
         });
@@ -174,24 +172,8 @@ impl Mounts {
         .await;
     }
 
-    /// Whether a mount would freeze generations of Google's objects, which older workers cannot read.
-    fn awaits_generations(&self, spec: &MountSpec) -> bool {
-        self.meta.level() < Level::V0_5
-            && spec.uri.starts_with("gs://")
-            && fixed::freezes(spec, self.spec_at(&spec.path).as_deref())
-    }
-
     /// Raises the feature level as far as the options of a mount need it.
     async fn admit(&self, levels: &dyn Levels, spec: &MountSpec) -> Result<()> {
-        if spec.is_scratch() && !spec.options.is_empty() {
-            let raised = levels.raise(Level::V0_5).await;
-            return raised
-                .map_err(|error| error.context("cannot give a scratch mount a quota yet"));
-        }
-        if self.awaits_generations(spec) {
-            let raised = levels.raise(Level::V0_5).await;
-            return raised.map_err(|error| error.context("cannot freeze a bucket of Google yet"));
-        }
         let Some(option) = option_above(spec, self.meta.level()) else {
             return Ok(());
         };

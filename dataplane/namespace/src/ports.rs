@@ -70,9 +70,6 @@ pub trait Journal: Clock {
 pub trait Levels: Send + Sync {
     /// Raises it, unless it is that high already. `UpgradePending` says which processes prevent that.
     async fn raise(&self, wanted: Level) -> Result<()>;
-
-    /// Whether every connected FUSE host knows a level. Older ones are admitted after the level has risen.
-    fn hosts_know(&self, level: Level) -> bool;
 }
 
 /// The live workers.

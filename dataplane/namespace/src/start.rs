@@ -3,7 +3,7 @@
 use crate::{
     metrics::Metrics,
     mounts::Mounts,
-    ports::{Journal, Levels, Workers},
+    ports::{Journal, Workers},
 };
 use forebay_meta::Meta;
 use forebay_service::Shutdown;
@@ -14,7 +14,6 @@ pub struct Start {
     pub meta: Arc<Meta>,
     pub mounts: Arc<Mounts>,
     pub journal: Arc<dyn Journal>,
-    pub levels: Arc<dyn Levels>,
     pub workers: Arc<dyn Workers>,
     pub metrics: Arc<Metrics>,
     /// The cluster has had a leader before.

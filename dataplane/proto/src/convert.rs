@@ -54,7 +54,7 @@ pub fn with_generation<T>(message: T, generation: u64) -> tonic::Request<T> {
     request
 }
 
-/// `None` before version 0.4.
+/// The generation that [`with_generation`] has put into a request.
 pub fn generation_of<T>(request: &tonic::Request<T>) -> Option<u64> {
     request
         .metadata()

@@ -1,6 +1,6 @@
 //! A byte stream between two processes, and who is at its other end.
 
-use crate::{identity::Identity, per_address::Place, read_buffer::ReadBuffer};
+use crate::{per_address::Place, read_buffer::ReadBuffer};
 use forebay_types::Principal;
 use std::{
     io::{self, IoSlice},
@@ -51,8 +51,6 @@ pub(crate) struct Connection {
     peer: Peer,
     /// A server that has said nothing yet; where to note that it refuses clear text.
     silent: Option<Refusal>,
-    /// In clear text, for as long as this process tolerates that.
-    tolerated: Option<Arc<Identity>>,
     /// What it takes of a server that lets in everybody.
     _place: Option<Place>,
 }
@@ -82,7 +80,6 @@ impl Connection {
             stream: Stream::Tcp(stream),
             peer: Peer::Unnamed,
             silent: None,
-            tolerated: None,
             _place: None,
         }
     }
@@ -91,14 +88,6 @@ impl Connection {
     pub(crate) fn clear(stream: TcpStream, refusal: &Refusal) -> Connection {
         Connection {
             silent: Some(Arc::clone(refusal)),
-            ..Connection::tcp(stream)
-        }
-    }
-
-    /// From a client of a version without certificates.
-    pub(crate) fn tolerated(stream: TcpStream, identity: &Arc<Identity>) -> Connection {
-        Connection {
-            tolerated: Some(Arc::clone(identity)),
             ..Connection::tcp(stream)
         }
     }
@@ -120,7 +109,6 @@ impl Connection {
             stream: Stream::Unix(stream),
             peer: Peer::Unnamed,
             silent: None,
-            tolerated: None,
             _place: None,
         }
     }
@@ -130,7 +118,6 @@ impl Connection {
             stream: Stream::Tls(Box::new(stream)),
             peer,
             silent: None,
-            tolerated: None,
             _place: None,
         }
     }
@@ -162,11 +149,6 @@ impl AsyncRead for Connection {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        if let Some(identity) = &this.tolerated
-            && !identity.tolerates_clear_text()
-        {
-            return Poll::Ready(Err(refused()));
-        }
         let read = each!(this, stream => Pin::new(stream).poll_read(cx, buffer));
         if read.is_ready()
             && let Some(refusal) = this.silent.take()

@@ -34,9 +34,6 @@ pub struct Certificate {
     pub key: String,
     /// The certificates of the trusted authorities.
     pub authorities: String,
-    /// Whether others may be of a version without certificates: they are accepted in clear text, and called so
-    /// if they do not speak TLS. Only for upgrades.
-    pub clear_text: bool,
 }
 
 impl Certificate {
@@ -84,7 +81,6 @@ pub(crate) struct Shown {
     /// None of a process that is only a client.
     pub(crate) server: Option<Servers>,
     pub(crate) principal: Option<Arc<Principal>>,
-    pub(crate) clear_text: bool,
 }
 
 pub(crate) struct Servers {
@@ -98,7 +94,6 @@ impl fmt::Debug for Shown {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Shown")
             .field("principal", &self.principal)
-            .field("clear_text", &self.clear_text)
             .finish_non_exhaustive()
     }
 }
@@ -114,7 +109,6 @@ impl Identity {
                 client: Arc::new(client),
                 server: None,
                 principal: None,
-                clear_text: false,
             }))),
             refused: Refused::default(),
         })
@@ -160,7 +154,6 @@ impl Identity {
             client: Arc::new(client),
             server: Some(servers),
             principal: Some(Arc::new(principal)),
-            clear_text: certificate.clear_text,
         })));
         Ok(())
     }
@@ -168,12 +161,6 @@ impl Identity {
     /// Who this process is; `None` before it has a certificate.
     pub fn principal(&self) -> Option<Arc<Principal>> {
         self.shown.borrow().as_ref()?.principal.clone()
-    }
-
-    /// Whether others may be of a version without certificates.
-    pub(crate) fn tolerates_clear_text(&self) -> bool {
-        let shown = self.shown.borrow();
-        shown.as_ref().is_some_and(|shown| shown.clear_text)
     }
 
     /// Resolves when there is a certificate.

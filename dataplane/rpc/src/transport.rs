@@ -28,9 +28,6 @@ const SEND_BUFFER: usize = 256 << 10;
 /// How long a client may take to show its certificate.
 const HANDSHAKE: Duration = Duration::from_secs(5);
 
-/// The first byte of a client that speaks TLS: the type of a handshake record (RFC 8446, section 5.1).
-const TLS_HANDSHAKE: u8 = 22;
-
 /// How connections over the network are protected. Those through Unix sockets need no protection: the kernel says
 /// who may use them.
 #[derive(Clone, Debug, Default)]
@@ -116,12 +113,8 @@ impl Transport {
                 let server = peer(stream.get_ref().1.peer_certificates())?;
                 Ok(Connection::tls(TlsStream::Client(stream), server))
             }
-            Err(error) if shown.clear_text && !speaks_tls(&error) => {
-                Ok(Connection::tcp(open(address).await?))
-            }
             Err(error) if is_clear_text(&error) => Err(io::Error::other(
-                "it answers without TLS: give it a certificate; if it runs Forebay 0.1, stop all processes of the \
-                 cluster, then upgrade them (see docs/operate/upgrade.md)",
+                "it answers without TLS: give it a certificate",
             )),
             Err(error) => Err(error),
         }
@@ -143,12 +136,6 @@ impl Transport {
             let place = places.enter(from);
             let place = place.ok_or_else(|| io::Error::other("too many connections"))?;
             let shown = identity.shown().await;
-            if shown.clear_text {
-                let mut first = [0];
-                if stream.peek(&mut first).await? > 0 && first != [TLS_HANDSHAKE] {
-                    return Ok(Connection::tolerated(stream, identity));
-                }
-            }
             let connection = shake_hands(stream, &shown, admission).await?;
             Ok(match admission {
                 Admission::Known => connection,
@@ -210,12 +197,6 @@ async fn open(address: &str) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     Ok(stream)
-}
-
-/// Whether the other side speaks TLS, and refused us or was refused.
-fn speaks_tls(error: &io::Error) -> bool {
-    let error = error.get_ref().and_then(|inner| inner.downcast_ref());
-    error.is_some_and(|error| !matches!(error, rustls::Error::InvalidMessage(_)))
 }
 
 /// Whether the other side has sent something that is not TLS.

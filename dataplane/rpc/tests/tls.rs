@@ -67,7 +67,6 @@ fn certificate(authority: &Authority, holder: &Holder, lifetime: Duration) -> Ce
         chain,
         key,
         authorities: authority.certificate().to_owned(),
-        clear_text: false,
     }
 }
 
@@ -224,29 +223,14 @@ async fn a_new_certificate_counts_for_new_connections_and_an_invalid_one_never()
 }
 
 #[tokio::test]
-async fn during_an_upgrade_clear_text_is_understood_both_ways() {
+async fn a_process_with_a_certificate_talks_to_nobody_in_clear_text() {
     let authority = Authority::generate().unwrap();
     let shutdown = Shutdown::new();
-    let mut own = certificate(&authority, &master(), LIFETIME);
-    own.clear_text = true;
-    let new = transport(&own);
-    let old = Transport::Local;
-    let [new_server, old_server] = [
-        serve(&new, false, &shutdown).await,
-        serve(&old, false, &shutdown).await,
-    ];
-    for (client, server, expected) in [
-        (&old, &new_server, "nobody"),
-        (&new, &old_server, "nobody"),
-        (&new, &new_server, "spiffe://forebay/c/master/1"),
-    ] {
-        let answer = ask(&Dialer::over(client.clone()), server).await;
-        assert_eq!(answer.message(), expected);
-    }
-    // Afterwards it is not.
+    let plain = serve(&Transport::Local, false, &shutdown).await;
     let strict = transport(&certificate(&authority, &master(), LIFETIME));
-    let answer = ask(&Dialer::over(strict), &old_server).await;
-    assert_ne!(answer.message(), "nobody");
+    let answer = ask(&Dialer::over(strict), &plain).await;
+    let why = forebay_types::error::chain(&answer);
+    assert!(why.contains("it answers without TLS"), "{why}");
     shutdown.finish().await;
 }
 

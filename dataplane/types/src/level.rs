@@ -3,6 +3,9 @@
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
+/// The release that has introduced [`Level::FLOOR`].
+const FLOOR_RELEASE: &str = "0.5";
+
 /// A set of journal commands, mount options and stored formats. Each level includes those below it.
 ///
 /// A cluster uses nothing above its level, and raises it only when all of its processes know the new one.
@@ -10,16 +13,35 @@ use std::fmt;
 pub struct Level(pub u32);
 
 impl Level {
-    /// What version 0.2 knows. A process that reports no level has this one.
+    /// The level of data that was stored without one.
     pub const BASE: Level = Level(0);
-    /// Feature levels themselves, and the options that version 0.3 adds.
-    pub const V0_3: Level = Level(1);
-    /// Eras: a new cluster starts with ids that no earlier one has used. Workers log the records of dirty files.
-    pub const V0_4: Level = Level(2);
-    /// The options that version 0.5 adds.
-    pub const V0_5: Level = Level(3);
+    /// From here on, a journal may hold the commands that a migration has translated.
+    pub const TRANSLATED: Level = Level(1);
+    /// From here on, applying the journal records when objects were uploaded, and which publications are late.
+    pub const DESCRIBED: Level = Level(2);
+    /// The highest level of the previous release. Every leader raises its cluster to it.
+    pub const FLOOR: Level = Level(3);
     /// The highest level that this version knows.
-    pub const HIGHEST: Level = Level::V0_5;
+    pub const HIGHEST: Level = Level::FLOOR;
+
+    /// Why a process that knows only this level cannot run beside this version, and what to do.
+    pub fn refuse_peer(self, peer: impl fmt::Display) -> Option<String> {
+        (self < Level::FLOOR).then(|| {
+            format!(
+                "{peer} is older than Forebay {FLOOR_RELEASE}: upgrade all processes to {FLOOR_RELEASE} first, or stop them all and start the new version"
+            )
+        })
+    }
+
+    /// Why this version cannot join a cluster that has this level, and what to do.
+    pub fn refuse_cluster(self) -> Option<String> {
+        (self < Level::FLOOR).then(|| {
+            format!(
+                "the cluster has feature level {self}, and this version needs {}: upgrade all processes to Forebay {FLOOR_RELEASE} and run 'forebay upgrade finish', or stop them all and start the new version",
+                Level::FLOOR
+            )
+        })
+    }
 
     /// The format number of data directories, tables and backups at this level. Every version refuses a higher one
     /// than it knows.

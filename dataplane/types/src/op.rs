@@ -84,7 +84,7 @@ impl Op {
             | Op::Publish { .. }
             | Op::SetXattr { .. }
             | Op::Link { .. }
-            | Op::Exchange { .. } => Level::BASE,
+            | Op::Exchange { .. } => Level::FLOOR,
         }
     }
 

@@ -5,7 +5,6 @@ use crate::{
     option::with_mount_options,
     store::{Authority, Capabilities, StoreSpec},
 };
-use forebay_types::Level;
 use std::sync::LazyLock;
 
 /// Where the claim is mounted.
@@ -15,8 +14,7 @@ pub const PATH: StoreOption = StoreOption::new(
     DefaultValue::Described("set by the operator"),
     "Directory at which masters and workers have mounted the claim",
 )
-.not_in_datasets()
-.since(Level::V0_4);
+.not_in_datasets();
 
 /// The declaration.
 pub static STORE: StoreSpec = StoreSpec {

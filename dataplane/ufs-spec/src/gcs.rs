@@ -11,7 +11,6 @@ use crate::{
         Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec, required,
     },
 };
-use forebay_types::Level;
 use std::sync::LazyLock;
 
 /// The declaration.
@@ -35,21 +34,18 @@ pub static STORE: StoreSpec = StoreSpec {
                     "gke_cluster",
                     ValueType::Resource,
                     "With a ServiceAccount, in place of a provider: this cluster of GKE, `projects/ID/locations/LOCATION/clusters/NAME`",
-                )
-                .since(Level::V0_5),
+                ),
                 identity(
                     "impersonate",
                     ValueType::Resource,
                     "With a ServiceAccount: email address of the Google service account that it acts as",
-                )
-                .since(Level::V0_5),
+                ),
                 TOKEN_ENDPOINT,
                 identity(
                     "impersonation_endpoint",
                     ValueType::Url,
                     "With `impersonate`: URL of the Service Account Credentials API, if it is not that of Google Cloud",
-                )
-                .since(Level::V0_5),
+                ),
                 STORAGE_CLASS,
                 of_new_objects(
                     "kms_key_name",

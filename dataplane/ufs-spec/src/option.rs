@@ -1,9 +1,6 @@
 //! The options that several under stores share. Those that Forebay itself reads are in [`forebay_types::mount_option`].
 
-use forebay_types::{
-    Level,
-    mount_option::{self, DefaultValue, StoreOption, ValueType},
-};
+use forebay_types::mount_option::{self, DefaultValue, StoreOption, ValueType};
 
 /// All options of a store: its own, and then those of Forebay that apply to it.
 pub(crate) fn with_mount_options(scheme: &str, own: &[StoreOption]) -> Vec<StoreOption> {
@@ -101,7 +98,6 @@ pub(crate) const fn of_new_objects(
         DefaultValue::Described("that of the bucket"),
         help,
     )
-    .since(Level::V0_3)
 }
 
 pub(crate) const STORAGE_CLASS: StoreOption = of_new_objects(

@@ -12,7 +12,6 @@ use crate::{
         Authority, CA_CERTIFICATE, Capabilities, CredentialKey, Federation, StoreSpec, required,
     },
 };
-use forebay_types::Level;
 use std::sync::LazyLock;
 
 /// Uses the identity of masters and workers, and no other.
@@ -21,8 +20,7 @@ pub const POD_IDENTITY: StoreOption = StoreOption::new(
     ValueType::Boolean,
     Value("false"),
     "`true` uses the EKS Pod Identity of masters and workers, which `spec.podIdentity` of the CacheCluster must grant",
-)
-.since(Level::V0_5);
+);
 
 /// The declaration.
 pub static STORE: StoreSpec = StoreSpec {

@@ -10,7 +10,7 @@ mod worker;
 
 use forebay_client::{Master, ReadAhead, RemoteReader};
 use forebay_rpc::Dialer;
-use forebay_types::{Ino, Level, Name};
+use forebay_types::{Ino, Name};
 use forebay_vfs::{Invalidation, Namespace, Source, Vfs};
 use futures::FutureExt;
 use master::{FakeMaster, ROOT};
@@ -248,7 +248,7 @@ async fn catching_up_waits_for_the_changes_before_it_and_keeps_the_rest() {
     assert!(lookup("a").await.value.is_none() && lookup("b").await.value.is_some());
     let mut changes = f.namespace.invalidations();
     f.master.add_file(ROOT, "a", 5);
-    f.master.set_latest(7, 0);
+    f.master.set_latest(7);
     let report = async {
         until(async || f.master.calls("catch up") == 1).await;
         let mut message = master::entry(ROOT, "a");
@@ -268,15 +268,13 @@ async fn catching_up_waits_for_the_changes_before_it_and_keeps_the_rest() {
 
 #[tokio::test]
 async fn catching_up_distrusts_everything_unless_the_stream_vouches_for_it() {
-    for case in ["old master", "silent stream", "broken stream"] {
+    for case in ["silent stream", "broken stream"] {
         let f = fixture().await;
         let lookup = async || f.namespace.lookup(Ino(ROOT), &name("a")).await.unwrap();
         assert!(lookup().await.value.is_none());
         let mut changes = f.namespace.invalidations();
         f.master.add_file(ROOT, "a", 5);
-        if case != "old master" {
-            f.master.set_latest(7, 0);
-        }
+        f.master.set_latest(7);
         if case == "broken stream" {
             f.master.cut_watches();
         }
@@ -287,19 +285,17 @@ async fn catching_up_distrusts_everything_unless_the_stream_vouches_for_it() {
 }
 
 #[tokio::test]
-async fn the_stream_reports_own_changes_and_the_level() {
+async fn the_stream_reports_own_changes() {
     let f = fixture().await;
-    assert_eq!(f.namespace.level(), Level::BASE);
     let mut changes = f.namespace.invalidations();
     let mut message = master::entry(ROOT, "a");
-    (message.entries[0].own, message.level) = (true, 1);
+    message.entries[0].own = true;
     f.master.tell(&message);
     let own = Invalidation::OwnEntry(Ino(ROOT), name("a"));
     assert_eq!(changes.recv().await.unwrap(), own);
     f.master.tell(&master::entry(ROOT, "a"));
     let foreign = Invalidation::Entry(Ino(ROOT), name("a"));
     assert_eq!(changes.recv().await.unwrap(), foreign);
-    assert_eq!(f.namespace.level(), Level::V0_3);
 }
 
 #[tokio::test]

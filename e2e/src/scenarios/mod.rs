@@ -3,7 +3,6 @@
 mod authority;
 mod certificates;
 mod claims;
-mod clear_text;
 mod console;
 mod deletion;
 mod disks;
@@ -13,6 +12,7 @@ mod edits;
 mod examples;
 mod faults;
 mod first_release;
+mod floor;
 mod fresh;
 mod gateway;
 mod intruders;
@@ -65,15 +65,7 @@ pub(crate) struct Scenario {
     pub(crate) run: fn(&Trial) -> anyhow::Result<String>,
 }
 
-/// Starts from an installation of an earlier version, and therefore runs alone.
-pub(crate) const FROM_CLEAR_TEXT: Scenario = Scenario {
-    name: "clear-text",
-    claim: "a version without certificates is upgraded while pods read: no read error",
-    shares: false,
-    run: clear_text::run,
-};
-
-/// The same for the last release.
+/// Starts from an installation of the last release, and therefore runs alone.
 pub(crate) const FROM_RELEASE: Scenario = Scenario {
     name: "upgrade",
     claim: "the last release is upgraded and rolled back while pods read and write: no error",
@@ -81,21 +73,15 @@ pub(crate) const FROM_RELEASE: Scenario = Scenario {
     run: upgrade::run,
 };
 
-/// The same for version 0.3.
-pub(crate) const FROM_LEVEL_1: Scenario = Scenario {
-    claim: "version 0.3 is upgraded and rolled back while pods read and write: no error",
-    run: upgrade::from_level_1,
-    ..FROM_RELEASE
+/// Starts from the release before the last one.
+pub(crate) const FROM_BELOW_FLOOR: Scenario = Scenario {
+    name: "floor",
+    claim: "an older release is not rolled; once it runs the last one, its level is raised and it is: no read error",
+    shares: false,
+    run: floor::run,
 };
 
-/// The same for version 0.2, whose feature level is lower.
-pub(crate) const FROM_LEVEL_0: Scenario = Scenario {
-    claim: "version 0.2 is upgraded and rolled back while pods read and write; a new option waits for it",
-    run: upgrade::from_level_0,
-    ..FROM_RELEASE
-};
-
-/// The same for version 0.1.
+/// Starts from the data of the first release.
 pub(crate) const FROM_FIRST_RELEASE: Scenario = Scenario {
     name: "first-release",
     claim: "version 0.1 is stopped and upgraded: metadata and cache stay",

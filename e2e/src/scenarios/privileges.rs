@@ -7,8 +7,8 @@ use forebay_testkit::{
 };
 
 const SYSTEM: &str = "forebay-system";
-/// `CAP_DAC_OVERRIDE`, `CAP_FOWNER`, `CAP_SYS_ADMIN` and `CAP_LEASE`; the filter of the container runtime and its own.
-const FUSE_HOST: [&str; 2] = ["CapBnd:\t000000001020000a", "Seccomp_filters:\t2"];
+/// `CAP_DAC_OVERRIDE` and `CAP_SYS_ADMIN`; the filter of the container runtime and its own.
+const FUSE_HOST: [&str; 2] = ["CapBnd:\t0000000000200002", "Seccomp_filters:\t2"];
 const WORKER: [&str; 2] = ["CapBnd:\t0000000000000000", "Uid:\t65532"];
 
 pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {

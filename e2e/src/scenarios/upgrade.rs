@@ -10,7 +10,7 @@ use std::time::Instant;
 /// The image that `scripts/build-revision` makes.
 pub(super) const EARLIER: &str = "forebay:earlier";
 
-const OBJECTS: &str = r#"
+pub(super) const OBJECTS: &str = r#"
 apiVersion: forebay.io/v1alpha1
 kind: CacheCluster
 metadata: {name: upgrade, namespace: default}
@@ -32,8 +32,7 @@ spec:
     auth: {secretRef: {name: minio-credentials}}
 "#;
 
-/// Needs a feature level that version 0.2 does not know.
-const NEW_FEATURE: &str = r#"
+const NEW_DATASET: &str = r#"
 apiVersion: forebay.io/v1alpha1
 kind: Dataset
 metadata: {name: new, namespace: default}
@@ -46,19 +45,6 @@ spec:
 "#;
 
 pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
-    there_and_back(trial, Level::V0_4)
-}
-
-pub(super) fn from_level_1(trial: &Trial) -> anyhow::Result<String> {
-    there_and_back(trial, Level::V0_3)
-}
-
-pub(super) fn from_level_0(trial: &Trial) -> anyhow::Result<String> {
-    there_and_back(trial, Level::BASE)
-}
-
-/// `level` is that of the release.
-fn there_and_back(trial: &Trial, level: Level) -> anyhow::Result<String> {
     let kubectl = &trial.kubectl;
     let (big, _) = trial.data("read", 8 << 20, 20)?;
     trial.data("written", 1 << 20, 1)?;
@@ -86,17 +72,16 @@ fn there_and_back(trial: &Trial, level: Level) -> anyhow::Result<String> {
     let upgraded = begun.elapsed();
     let status = upgrade_status(trial)?;
     ensure!(
-        status.contains(&format!("feature level {level} of")),
+        status.contains(&format!("feature level {} of", Level::FLOOR)),
         "{status}"
     );
-    ensure!(status.contains("a rollback works"), "{status}");
 
     install(trial, &trial.manifests)?;
     await_members(trial, "upgrade", EARLIER)?;
     work_on()?;
     let rolled_back = begun.elapsed().saturating_sub(upgraded);
 
-    // A cluster with its own image stays behind the operator, and a Dataset with a new option waits for it.
+    // A cluster with its own image stays behind the operator, and takes new Datasets.
     let pin = |image: &str| {
         let patch = format!(r#"{{"spec": {{"image": "{image}"}}}}"#);
         kubectl.run(&[
@@ -109,19 +94,8 @@ fn there_and_back(trial: &Trial, level: Level) -> anyhow::Result<String> {
     };
     pin(EARLIER)?;
     install(trial, MANIFESTS)?;
-    kubectl.apply(NEW_FEATURE)?;
-    let reason = [
-        "get",
-        "dataset/new",
-        "-o",
-        r#"jsonpath={.status.conditions[?(@.type=="Ready")].reason}"#,
-    ];
-    if level == Level::BASE {
-        let waits = |reason: &str| reason == "UpgradePending";
-        kubectl.until("the Dataset says why it waits", PATIENCE, &reason, waits)?;
-    } else {
-        trial.ready("default", "new")?;
-    }
+    kubectl.apply(NEW_DATASET)?;
+    trial.ready("default", "new")?;
     work_on()?;
     pin(IMAGE)?;
     await_members(trial, "upgrade", IMAGE)?;
@@ -139,14 +113,20 @@ fn there_and_back(trial: &Trial, level: Level) -> anyhow::Result<String> {
     ))
 }
 
-pub(super) fn install(trial: &Trial, manifests: &str) -> anyhow::Result<()> {
-    trial.kubectl.run(&[
+pub(super) fn apply(trial: &Trial, manifests: &str) -> anyhow::Result<()> {
+    let apply = [
         "apply",
         "--server-side",
         "--force-conflicts",
         "-k",
         manifests,
-    ])?;
+    ];
+    trial.kubectl.run(&apply).map(drop)
+}
+
+/// Applies manifests, and waits for their pods.
+pub(super) fn install(trial: &Trial, manifests: &str) -> anyhow::Result<()> {
+    apply(trial, manifests)?;
     for what in ["deployment/forebay-operator", "daemonset/forebay-node"] {
         trial.kubectl.run(&[
             "rollout",

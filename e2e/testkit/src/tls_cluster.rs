@@ -116,7 +116,6 @@ impl TlsCluster {
             chain,
             key,
             authorities,
-            clear_text: false,
         }))
     }
 

@@ -3455,9 +3455,7 @@ spec:
                       metadata.
                     type: string
                   featureLevel:
-                    description: >-
-                      Feature level of the cluster. Absent while it is 0, or the masters are older
-                      than version 0.4.
+                    description: Feature level of the cluster. Absent while it is 0.
                     minimum: 0.0
                     type: integer
                   lastBackup:

@@ -1173,8 +1173,6 @@ spec:
             add:
             - SYS_ADMIN
             - DAC_OVERRIDE
-            - FOWNER
-            - LEASE
             drop:
             - ALL
           readOnlyRootFilesystem: true

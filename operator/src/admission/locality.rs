@@ -131,10 +131,6 @@ impl Locality {
             .route(&self.namespace, SERVICE, address)
             .await?;
         match self.admission.apply(&legacy_endpoints(slice)).await {
-            // The roles of 0.2 do not allow it, and not every API server needs it.
-            Err(error) if error.reason() == Reason::Forbidden => {
-                tracing::warn!(%error, "API servers before 1.34 may not reach the webhook: apply the manifests of this version");
-            }
             // An administrator keeps them.
             Err(Error::NameInUse(_)) => {}
             applied => applied?,

@@ -335,7 +335,6 @@ impl ClusterController {
         }
         if let SecretState::Present(secret) = seal
             && cluster.metadata.deletion_timestamp.is_none()
-            && !self.monitor.is_upgrading
         {
             self.rotate_key(cluster, secret).await?;
         }

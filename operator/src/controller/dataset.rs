@@ -146,8 +146,6 @@ impl DatasetController {
             secrets: &secrets,
             tokens: &tokens,
             webhook: self.webhook.as_ref(),
-            is_upgrading: self.monitor.is_upgrading
-                && !view.as_ref().is_some_and(|view| view.has_access_policy),
             attempts: &attempts,
             volume: volume.as_deref(),
             claim: claim.as_deref(),

@@ -25,24 +25,20 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub(super) const PAUSE_FACTOR: u32 = 20;
 const PAUSE_MOST: Duration = Duration::from_secs(5);
 
-/// Runs until it is dropped. While `is_upgrading`, masters without a policy get none.
+/// Runs until it is dropped.
 pub(super) async fn publish(
     masters: Arc<MasterGroup>,
     informers: Arc<Informers>,
     mut gateway: GatewayPublisher,
-    is_upgrading: bool,
 ) {
     let mut changes = informers.access.subscribe();
     let mut granted = Granted::default();
     let (mut sent, mut resend_at, mut has_warned) = (None, clock::now(), false);
     // A view from before the last call says nothing of its effect.
     let awaits = |view: &View, resend_at| view.awaits_policy && view.seen + RESEND > resend_at;
-    if is_upgrading {
-        masters.allow_mounts();
-    }
     loop {
         let view = masters.view();
-        if view.quorum.is_none() || (is_upgrading && !view.has_access_policy) {
+        if view.quorum.is_none() {
             sent = None;
             sleep(PAUSE).await;
             continue;

@@ -13,14 +13,12 @@ use crate::{
     },
 };
 use forebay_client::Error as CallError;
-use forebay_crds::option_name;
 use forebay_proto::{
     convert::mount_request,
     v1::{self, admin_client::AdminClient},
 };
 use forebay_service::Shutdown;
-use forebay_types::{Code, Level, mount_option::CACHE_PREFIX};
-use forebay_ufs_spec::{hub, option_above};
+use forebay_types::Code;
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{sync::Semaphore, time::timeout};
@@ -160,44 +158,7 @@ async fn mount(masters: &MasterGroup, wanted: Wanted) -> Result<(), CallError> {
         ..mount_request(&spec)
     };
     let mount = |mut admin: Admin| async move { admin.mount(request).await };
-    let Err(error) = masters.call("mount", mount).await else {
-        return Ok(());
-    };
-    if error.code == Code::InvalidArgument
-        && hub::serves(&spec.uri)
-        && highest_level(masters).await? < Level::V0_4
-    {
-        return Err(too_old("hf://"));
-    }
-    // An older leader takes a new option for a mistake.
-    if error.code == Code::InvalidArgument
-        && option_above(&spec, Level::BASE).is_some()
-        && let Some(option) = option_above(&spec, highest_level(masters).await?)
-    {
-        return Err(too_old(&if option.key.starts_with(CACHE_PREFIX) {
-            "spec.cache".to_owned()
-        } else {
-            format!("the option {}", option_name(option.key))
-        }));
-    }
-    Err(error)
-}
-
-fn too_old(feature: &str) -> CallError {
-    let text = format!(
-        "the masters are too old for {feature}: wait for their upgrade, or change spec.image of the CacheCluster"
-    );
-    CallError::new(Code::UpgradePending, text)
-}
-
-/// The highest feature level that the leader knows.
-async fn highest_level(masters: &MasterGroup) -> Result<Level, CallError> {
-    let ask = |mut admin: Admin| async move { admin.levels(v1::LevelsRequest {}).await };
-    match masters.call("levels", ask).await {
-        Ok(levels) => Ok(Level(levels.into_inner().highest)),
-        Err(error) if error.code == Code::Unsupported => Ok(Level::BASE),
-        Err(error) => Err(error),
-    }
+    masters.call("mount", mount).await.map(drop)
 }
 
 /// Unmounts a path, if something is mounted there. `force`: even with dirty files.
@@ -252,17 +213,6 @@ pub(crate) async fn start_warmup(
     masters: &MasterGroup,
     request: v1::StartWarmupRequest,
 ) -> Result<(), CallError> {
-    // An older leader would ignore these fields.
-    let spec = request.spec.clone().unwrap_or_default();
-    let fields = [
-        ("spec.fileList", !spec.file_list.is_empty(), Level::V0_5),
-        ("spec.follow", spec.follow, Level::V0_3),
-    ];
-    for (field, is_set, level) in fields {
-        if is_set && highest_level(masters).await? < level {
-            return Err(too_old(field));
-        }
-    }
     let start = |mut admin: Admin| async move { admin.start_warmup(request).await };
     masters.call("start a warm-up", start).await.map(|_| ())
 }

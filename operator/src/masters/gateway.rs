@@ -22,7 +22,6 @@ use crate::{
 use forebay_client::Error as CallError;
 use forebay_crds::CacheCluster;
 use forebay_proto::v1::{GatewayAccess, gateway_access::Tenant};
-use forebay_types::Code;
 use k8s_openapi::api::core::v1::PersistentVolume;
 use kube::runtime::reflector::ObjectRef;
 use std::sync::Arc;
@@ -89,7 +88,7 @@ impl GatewayPublisher {
             admin.set_gateway_access(request).await
         });
         let error = call.await.err();
-        self.delivery = Delivery::after(access, error.as_ref().map(|e| e.code), clock::now());
+        self.delivery = Delivery::after(access, error.is_none(), clock::now());
         self.report(masters, error.as_ref().and_then(fault));
     }
 
@@ -125,15 +124,8 @@ impl GatewayPublisher {
 
 /// What users must know of a failed call. Conditions report a missing leader already.
 fn fault(error: &CallError) -> Option<Fault> {
-    let (reason, message) = match error.code {
-        Code::Unsupported => (
-            Reason::UpgradePending,
-            "the masters are too old for spec.gateway: wait for their upgrade, or change spec.image"
-                .to_owned(),
-        ),
-        Code::UpgradePending => (Reason::UpgradePending, error.message.clone()),
-        code if code.is_transient() => return None,
-        _ => (Reason::GatewaysDown, error.to_string()),
-    };
-    Some(Fault { reason, message })
+    (!error.code.is_transient()).then(|| Fault {
+        reason: Reason::GatewaysDown,
+        message: error.to_string(),
+    })
 }

@@ -6,7 +6,6 @@ use crate::{
     masters::{access::PAUSE_FACTOR, group::MasterGroup},
     plan::{delivery::Delivery, locations::volume_pods},
 };
-use forebay_types::Code;
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 
@@ -34,11 +33,10 @@ pub(super) async fn publish(masters: Arc<MasterGroup>, informers: Arc<Informers>
                 admin.set_volume_pods(request).await
             });
             let error = call.await.err();
-            // Older masters have no locations, and tasks run without them.
-            if let Some(error) = error.as_ref().filter(|e| e.code != Code::Unsupported) {
+            if let Some(error) = &error {
                 tracing::info!(cluster = %masters.names().key, %error, "cannot update the locations of files; retrying");
             }
-            delivery = Delivery::after(pods, error.map(|error| error.code), clock::now());
+            delivery = Delivery::after(pods, error.is_none(), clock::now());
         }
         sleep((took * PAUSE_FACTOR).max(PAUSE)).await;
     }

@@ -25,7 +25,7 @@ use forebay_proto::{
 };
 use forebay_rpc::{Dialer, MAX_MESSAGE};
 use forebay_service::Shutdown;
-use forebay_types::{Address, Code, Level};
+use forebay_types::{Address, Level};
 use futures::future::join_all;
 use k8s_openapi::jiff::SignedDuration;
 use parking_lot::Mutex;
@@ -55,8 +55,6 @@ pub type Dial = Arc<dyn Fn(&Names, u64) -> Result<Address, String> + Send + Sync
 pub(crate) struct MasterMonitor {
     dialer: Dialer,
     dial: Dial,
-    /// Processes of a version before 0.2.0 may be running, which know no access policy.
-    pub(crate) is_upgrading: bool,
     queues: Queues,
     secrets: Secrets,
     shutdown: Shutdown,
@@ -74,7 +72,6 @@ impl MasterMonitor {
     pub(crate) fn new(
         dialer: Dialer,
         dial: Dial,
-        is_upgrading: bool,
         queues: Queues,
         secrets: Secrets,
         informers: &Arc<Informers>,
@@ -83,7 +80,6 @@ impl MasterMonitor {
         MasterMonitor {
             dialer,
             dial,
-            is_upgrading,
             queues,
             secrets,
             shutdown,
@@ -125,7 +121,6 @@ impl MasterMonitor {
                     Arc::clone(masters),
                     informers,
                     GatewayPublisher::new(self.secrets.clone(), self.queues.clusters.clone()),
-                    self.is_upgrading,
                 ));
             }
         }
@@ -287,6 +282,9 @@ async fn ask(
         None => None,
     };
     if let (Some(report), Some(mut admin)) = (report, admin) {
+        if Level(report.get_ref().level) < Level::FLOOR {
+            view.below_floor = raise_to_floor(admin.clone()).await.err();
+        }
         set_zones(monitor, masters, admin.clone(), report.get_ref()).await;
         view.set_report(report.into_inner());
         let leaving = monitor
@@ -324,6 +322,28 @@ async fn ask(
     view
 }
 
+/// Raises the feature level of a cluster whose masters still run the previous release. Fails with what prevents that.
+async fn raise_to_floor(mut admin: AdminClient<Channel>) -> Result<(), String> {
+    let raise = async {
+        let known = match admin.levels(v1::LevelsRequest {}).await {
+            Ok(levels) => Level(levels.into_inner().highest),
+            Err(status) if code_of(&status).is_transient() => {
+                return Err(status.message().to_owned());
+            }
+            Err(_) => Level::BASE,
+        };
+        if let Some(why) = known.refuse_peer("the leading master") {
+            return Err(why);
+        }
+        let raised = admin.finish_upgrade(v1::FinishUpgradeRequest {}).await;
+        raised
+            .map(drop)
+            .map_err(|status| status.message().to_owned())
+    };
+    let waits = || Err("the leader waits for workers and FUSE hosts".to_owned());
+    timeout(RESPONSE, raise).await.unwrap_or_else(|_| waits())
+}
+
 /// Tells the leader the zones of the nodes, unless it has them.
 async fn set_zones(
     monitor: &MasterMonitor,
@@ -335,10 +355,7 @@ async fn set_zones(
     let Some(zones) = informers.and_then(|all| all.zones(masters.names())) else {
         return;
     };
-    // Below that level, the leader may lack the call.
-    let is_due = zones.are_separate || Level(report.level) >= Level::V0_5;
-    if is_due
-        && zones.revision != report.zones_revision
+    if zones.revision != report.zones_revision
         && let Ok(Err(refusal)) = timeout(RESPONSE, admin.set_zones(zones)).await
     {
         tracing::warn!(cluster = %masters.names().key, why = refusal.message(), "cannot set the zones of the nodes; retrying");
@@ -369,9 +386,6 @@ async fn drain(
     };
     let job = match timeout(RESPONSE, admin.drain(request)).await {
         Ok(Ok(job)) => Ok(job.into_inner()),
-        Ok(Err(status)) if code_of(&status) == Code::Unsupported => {
-            Err("the masters are too old to drain a worker: upgrade them".to_owned())
-        }
         Ok(Err(status)) if !code_of(&status).is_transient() => Err(status.message().to_owned()),
         // The last state, until the next request.
         _ => match before.drains.iter().find(|drain| drain.node == node) {

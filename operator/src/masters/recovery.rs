@@ -18,7 +18,7 @@ use forebay_types::policy::is_within;
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use std::time::Duration;
 use tokio::time::timeout;
-use tonic::{Code, Status, transport::Channel};
+use tonic::{Status, transport::Channel};
 
 /// The longest backup or restore.
 const LIMIT: Duration = Duration::from_hours(6);
@@ -33,12 +33,10 @@ pub(super) async fn run(masters: &MasterGroup, channel: Channel, task: Task) {
             "it has not ended within six hours",
         ))
     });
-    let error = called.as_ref().err().map(|status| match status.code() {
-        Code::Unimplemented if status.message().is_empty() => {
-            "the masters are older than version 0.4: upgrade them".to_owned()
-        }
-        _ => status.message().to_owned(),
-    });
+    let error = called
+        .as_ref()
+        .err()
+        .map(|status| status.message().to_owned());
     tracing::info!(cluster = %masters.names().key, master = task.master, error, "a backup or recovery has ended");
     let tasks = &mut *masters.tasks.lock();
     tasks.is_running = false;

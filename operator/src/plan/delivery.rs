@@ -1,28 +1,22 @@
 //! When to send a value that the leader keeps in memory only, and so loses with its leadership.
 
-use forebay_types::Code;
-use k8s_openapi::jiff::{SignedDuration, Timestamp};
-
-/// Pause after masters were too old for a call.
-const TOO_OLD_PAUSE: SignedDuration = SignedDuration::from_secs(30);
+use k8s_openapi::jiff::Timestamp;
 
 /// The outcome of the last call.
 #[derive(Debug)]
 pub enum Delivery<T> {
     Never,
     Accepted { value: T, at: Timestamp },
-    Failed { retry_at: Timestamp },
+    Failed { at: Timestamp },
 }
 
 impl<T: PartialEq> Delivery<T> {
     /// After a call that has ended at `now`.
-    pub fn after(value: T, error: Option<Code>, now: Timestamp) -> Delivery<T> {
-        match error {
-            None => Delivery::Accepted { value, at: now },
-            Some(Code::Unsupported) => Delivery::Failed {
-                retry_at: now + TOO_OLD_PAUSE,
-            },
-            Some(_) => Delivery::Failed { retry_at: now },
+    pub fn after(value: T, is_accepted: bool, now: Timestamp) -> Delivery<T> {
+        if is_accepted {
+            Delivery::Accepted { value, at: now }
+        } else {
+            Delivery::Failed { at: now }
         }
     }
 
@@ -32,7 +26,7 @@ impl<T: PartialEq> Delivery<T> {
         match self {
             Delivery::Never => true,
             Delivery::Accepted { at, .. } => !leader_has && seen > *at,
-            Delivery::Failed { retry_at } => seen > *retry_at,
+            Delivery::Failed { at } => seen > *at,
         }
     }
 
@@ -51,18 +45,20 @@ mod tests {
         let at = |second| Timestamp::from_second(second).unwrap();
         assert!(Delivery::Never.is_due(&1, true, at(0)), "a new operator");
         // The call has sent 1 at second 10.
-        for (error, wanted, leader_has, seen, expected) in [
-            (None, 1, true, 99, false),
-            (None, 2, true, 9, true),
-            (None, 1, false, 9, false),
-            (None, 1, false, 11, true),
-            (Some(Code::Timeout), 1, true, 9, false),
-            (Some(Code::Timeout), 1, true, 11, true),
-            (Some(Code::Unsupported), 2, false, 39, false),
-            (Some(Code::Unsupported), 1, false, 41, true),
+        for (is_accepted, wanted, leader_has, seen, expected) in [
+            (true, 1, true, 99, false),
+            (true, 2, true, 9, true),
+            (true, 1, false, 9, false),
+            (true, 1, false, 11, true),
+            (false, 1, true, 9, false),
+            (false, 1, true, 11, true),
         ] {
-            let is_due = Delivery::after(1, error, at(10)).is_due(&wanted, leader_has, at(seen));
-            assert_eq!(is_due, expected, "{error:?} {wanted} {leader_has} {seen}");
+            let is_due =
+                Delivery::after(1, is_accepted, at(10)).is_due(&wanted, leader_has, at(seen));
+            assert_eq!(
+                is_due, expected,
+                "{is_accepted} {wanted} {leader_has} {seen}"
+            );
         }
     }
 }

@@ -47,6 +47,8 @@ pub struct View {
     pub caches_since: Timestamp,
     /// The identity and the feature level that the leader reports.
     pub cluster: Option<(String, u32)>,
+    /// Why the feature level is still below [`Level::FLOOR`](forebay_types::Level::FLOOR).
+    pub below_floor: Option<String>,
     /// What the masters have lost, until a person releases it.
     pub loss: Option<String>,
     /// Which master is running out of disk space.
@@ -55,8 +57,6 @@ pub struct View {
     pub awaits_policy: bool,
     /// While there is no leader: the disks of the masters that answer.
     pub disks: BTreeMap<u64, Disk>,
-    /// Whether the leader enforces tickets.
-    pub has_access_policy: bool,
     /// Whether the leader has got the keys of gateways since it leads.
     pub has_gateway_access: bool,
     /// The same for the pods of volumes.
@@ -194,7 +194,6 @@ impl View {
         self.loss = Some(report.loss).filter(|loss| !loss.is_empty());
         self.disk_warning = Some(report.disk_warning).filter(|text| !text.is_empty());
         self.awaits_policy = report.awaits_policy;
-        self.has_access_policy = report.has_access_policy;
         self.has_gateway_access = report.has_gateway_access;
         self.has_volume_pods = report.has_volume_pods;
         self.usage_seen = self.seen;
@@ -314,7 +313,7 @@ impl View {
                 view.quorum.clone(),
                 view.leaderless_since,
                 view.drains.clone(),
-                view.disk_warning.clone(),
+                (view.disk_warning.clone(), view.below_floor.clone()),
                 (view.cluster.clone(), view.loss.clone(), view.disks.clone()),
                 workers.collect::<Vec<_>>(),
             )

@@ -9,7 +9,7 @@ use kube::{
 use serde_json::json;
 use std::{env, fs, process::Command};
 
-/// The sources of a release, as `make releases` has put them there.
+/// The sources of a release, as `make release-0.N` has put them there.
 fn sources(release: &str) -> String {
     let releases = env::var("RELEASES").expect("run this test with: make upgrades");
     format!("{releases}/{release}")
@@ -100,7 +100,7 @@ async fn datasets_of_version_0_1_are_applied_again_and_get_a_status() {
 
 #[tokio::test]
 #[ignore = "needs the releases, the oldest kube-apiserver and helm: make upgrades"]
-async fn helm_upgrades_each_release_to_what_a_new_installation_has() {
+async fn helm_upgrades_the_last_release_to_what_a_new_installation_has() {
     const CHART: &str = "../manifests/chart";
     let server = ApiServer::oldest().await;
     for namespace in ["forebay-system", "team-a"] {
@@ -116,52 +116,27 @@ async fn helm_upgrades_each_release_to_what_a_new_installation_has() {
         helm(&["uninstall", "forebay"]);
         manifest
     };
-    for (release, values, warns) in [
-        (
-            "0.1",
-            "operator.replicas=2,networkPolicy.enabled=true,networkPolicy.clusterNamespaces={team-a}",
-            false,
-        ),
-        (
-            "0.1",
-            "networkPolicy.enabled=false,node.fuse.memory=2GiB",
-            true,
-        ),
-        (
-            "0.2",
-            "hostPaths={/mnt/a},watchNamespaces={team-a},node.kubeletDir=/var/k",
-            false,
-        ),
-        ("0.3", "hostPaths={/mnt/a},operator.replicas=2", false),
-        ("0.4", "hostPaths={/mnt/a},operator.replicas=2", false),
+    for values in [
+        "hostPaths={/mnt/a},watchNamespaces={team-a},node.kubeletDir=/var/k",
+        "operator.replicas=2,node.fuse.memory=2GiB",
     ] {
         let image = "image=forebay:new";
         helm(&["install", "forebay", CHART, "--set", values, "--set", image]);
         let expected = take_manifest();
         assert!(expected.contains("kind: NetworkPolicy"));
         for mode in ["--reuse-values", "--reset-then-reuse-values"] {
-            let old = format!("{}/manifests/chart", sources(release));
+            let old = format!("{}/manifests/chart", sources("0.5"));
             helm(&[
                 "install",
                 "forebay",
                 &old,
-                // Those of 0.2 need a newer API server.
-                "--skip-crds",
                 "--set",
                 values,
                 "--set",
                 "image=forebay:old",
             ]);
-            let notes = helm(&["upgrade", "forebay", CHART, mode, "--set", image]);
-            assert_eq!(
-                notes.contains("WARNING"),
-                warns,
-                "{release} {mode}: {notes}"
-            );
-            assert!(
-                take_manifest() == expected,
-                "{release} {mode} with {values}"
-            );
+            helm(&["upgrade", "forebay", CHART, mode, "--set", image]);
+            assert!(take_manifest() == expected, "{mode} with {values}");
         }
     }
 }

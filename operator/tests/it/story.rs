@@ -163,7 +163,6 @@ pub(crate) fn settings(master: u16) -> Settings {
         pod_ip: None,
         placements: Arc::default(),
         certificates: SocketAddr::from(([127, 0, 0, 1], port())),
-        clear_text: false,
         dial: Arc::new(move |_, _| format!("127.0.0.1:{master}").parse()),
     }
 }

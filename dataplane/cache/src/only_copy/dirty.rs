@@ -5,15 +5,7 @@ use crate::{
     tier::{Tier, beside},
 };
 use forebay_types::{ContentId, Medium};
-use std::{
-    fs::File,
-    io,
-    os::unix::fs::MetadataExt as _,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-};
+use std::{fs::File, io, os::unix::fs::MetadataExt as _, sync::Arc};
 
 /// Content of [`DirtyFiles::keep`].
 #[derive(Debug)]
@@ -26,24 +18,11 @@ pub struct DirtyFile {
 /// The dirty files on all tiers.
 pub struct DirtyFiles {
     tiers: Vec<Arc<Tier>>,
-    has_log: AtomicBool,
 }
 
 impl DirtyFiles {
     pub(crate) fn new(tiers: Vec<Arc<Tier>>) -> DirtyFiles {
-        DirtyFiles {
-            tiers,
-            has_log: AtomicBool::new(false),
-        }
-    }
-
-    /// Appends records to a log from now on, which version 0.3 does not read.
-    pub fn use_log(&self) {
-        self.has_log.store(true, Relaxed);
-    }
-
-    pub fn has_log(&self) -> bool {
-        self.has_log.load(Relaxed)
+        DirtyFiles { tiers }
     }
 
     /// Bytes of the largest tier, of which dirty content may take half.
@@ -82,10 +61,7 @@ impl DirtyFiles {
         if forgets || !tier.count_pending(metadata.ino(), metadata.len()) {
             return Ok(false);
         }
-        match tier
-            .device()
-            .keep_pending(content, record, (is_durable, self.has_log()))
-        {
+        match tier.device().keep_pending(content, record, is_durable) {
             Ok(()) => Ok(true),
             Err(error) => {
                 tier.uncount_pending(metadata.ino());

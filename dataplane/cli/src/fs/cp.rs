@@ -8,7 +8,6 @@ use crate::{
     args::CopyArgs,
     cluster::{Target, shown},
     failure::Failure,
-    jobs::explain,
     output,
 };
 use forebay_proto::v1::{CancelJobRequest, CopyRequest, JobProgress, job::State};
@@ -122,11 +121,7 @@ pub(super) async fn run(
         async move { admin.copy(request).await }
     };
     let job = follow(json, async || {
-        Ok(master
-            .retrying("copy", ask)
-            .await
-            .map_err(explain)?
-            .into_inner())
+        Ok(master.retrying("copy", ask).await?.into_inner())
     })
     .await?;
     let again = if ends.from.is_directory() && to.name != ends.from.name && !args.merge {

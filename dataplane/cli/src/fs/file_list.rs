@@ -9,10 +9,9 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_proto::v1::{
-    LevelsRequest, LoadListRequest, LoadRequest, RemoveWarmupRequest, StartWarmupRequest,
-    WarmupSpec, WarmupsRequest,
+    LoadListRequest, LoadRequest, RemoveWarmupRequest, StartWarmupRequest, WarmupSpec,
+    WarmupsRequest,
 };
-use forebay_types::Level;
 use std::{
     ffi::OsStr,
     fs::File,
@@ -121,19 +120,6 @@ pub(super) async fn follow(
         }),
     };
     let master = &target.master;
-    let levels = || async { master.admin().levels(LevelsRequest {}).await };
-    // Older ones would ignore the list, and load all files.
-    if master
-        .retrying("follow the list", levels)
-        .await?
-        .get_ref()
-        .highest
-        < Level::V0_5.0
-    {
-        return Err(Failure::run(
-            "masters before version 0.5 cannot follow a list: upgrade them",
-        ));
-    }
     let start = || async { master.admin().start_warmup(request.clone()).await };
     master.retrying("follow the list", start).await?;
     eprintln!("following {}; Ctrl-C stops", shown(list));

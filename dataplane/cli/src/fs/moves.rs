@@ -4,7 +4,6 @@ use super::transfer::{follow, is_running, price, price_line, report_dropped};
 use crate::{
     cluster::{Target, shown},
     failure::Failure,
-    jobs::explain,
     output,
 };
 use forebay_proto::v1::{MoveRequest, MoveStatus, job::State};
@@ -21,12 +20,7 @@ pub(super) async fn run(target: &Target, dry_run: bool, json: bool) -> Result<()
             };
             async move { admin.r#move(request).await }
         };
-        let answer = target
-            .master
-            .retrying("move", ask)
-            .await
-            .map_err(explain)?
-            .into_inner();
+        let answer = target.master.retrying("move", ask).await?.into_inner();
         status = Some(answer.status.unwrap_or_default());
         Ok(answer.job.unwrap_or_default())
     })

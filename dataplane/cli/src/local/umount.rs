@@ -24,8 +24,7 @@ use tokio::{
 
 /// The type of Forebay's file systems in the mount table.
 pub(crate) const KIND: &str = "fuse.forebay";
-/// Stops a process whose mount lives on in other mount namespaces. Unlike a second SIGTERM, it never cuts uploads short,
-/// and earlier versions ignore it.
+/// Stops a process whose mount lives on in other mount namespaces. Unlike a second SIGTERM, it never cuts uploads short.
 pub(super) const SIGNAL: SignalKind = SignalKind::from_raw(libc::SIGURG);
 /// How long the command waits without a word.
 const QUIET_WAIT: Duration = Duration::from_secs(1);
@@ -125,7 +124,7 @@ impl Server {
         if !recorded.as_ref().is_some_and(Cache::is_in_use)
             && let Ok(masters) = cluster::masters_of(point)
         {
-            // Another user or an earlier version has started it.
+            // Another user has started it.
             let socket = PathBuf::from(masters.to_string().strip_prefix("unix:")?);
             let cache = Cache::at(socket.parent()?.parent()?)?;
             // A `forebay fuse` may use the same master.

@@ -137,7 +137,6 @@ impl LocalWorker for SocketWorker {
             is_durable: keep.is_durable,
             is_modified: keep.is_modified,
             changes: keep.changes.map(Into::into),
-            is_clean: keep.is_clean,
             since_ns: keep.since_ns,
             ..LocalKeep::default()
         });
@@ -209,11 +208,7 @@ impl LocalWorker for SocketWorker {
                 Ok(Err(_)) | Err(_) => return Ok(wanted.ahead),
             }
         };
-        match answer {
-            // The worker is upgraded later.
-            Err(error) if error.code == Code::Unsupported => Ok(wanted.ahead),
-            answer => answer.map(|(response, _)| response.ahead),
-        }
+        answer.map(|(response, _)| response.ahead)
     }
 
     async fn adopt(
@@ -237,18 +232,11 @@ impl LocalWorker for SocketWorker {
         reason: String,
     ) -> Result<PathBuf> {
         let file = DraftRow::from(record);
-        let by_name = Call::RescueName(file.name.clone().unwrap_or_default());
         let call = Call::Rescue(LocalRescue {
             file: Some(file),
             reason,
         });
-        let (response, _) = match self.call_again(call, Some(&content)).await {
-            // The worker is upgraded later.
-            Err(error) if error.code == Code::Unsupported => {
-                self.call_again(by_name, Some(&content)).await
-            }
-            answer => answer,
-        }?;
+        let (response, _) = self.call_again(call, Some(&content)).await?;
         Ok(OsString::from_vec(response.path.into()).into())
     }
 
@@ -301,10 +289,6 @@ impl LocalWorker for SocketWorker {
                         let homes = response.referred.remove(&at)?.try_into().ok()?;
                         Some((file.clone(), homes))
                     }));
-                }
-                // Workers up to version 0.4 lack the call.
-                Ok(Err(error)) if error.code == Code::Unsupported => {
-                    self.load_ahead(batch.to_vec());
                 }
                 Ok(Err(_)) | Err(_) => break,
             }

@@ -47,8 +47,8 @@ struct State {
     small: bool,
     /// It answers no call.
     away: bool,
-    /// Its answer to `catch_up`. `None`: it does not know the call, like version 0.2.
-    latest: Option<v1::CatchUpResponse>,
+    /// Its answer to `catch_up`.
+    latest: v1::CatchUpResponse,
 }
 
 struct Node {
@@ -175,9 +175,9 @@ impl FakeMaster {
         self.state().small = true;
     }
 
-    /// Claims from now on that the latest change has this index, and the cluster this feature level.
-    pub(crate) fn set_latest(&self, index: u64, level: u32) {
-        self.state().latest = Some(v1::CatchUpResponse { index, level });
+    /// Claims from now on that the latest change has this index.
+    pub(crate) fn set_latest(&self, index: u64) {
+        self.state().latest.index = index;
     }
 
     /// Breaks every `Watch` stream.
@@ -295,10 +295,7 @@ impl FakeMaster {
                 .open_file(&asked)
                 .map(Box::new)
                 .map(answer::What::OpenFile),
-            call::What::CatchUp(_) => {
-                let latest = self.count("catch up").latest.map(answer::What::CatchUp);
-                latest.ok_or_else(|| status(Code::Unsupported, "an unknown call"))
-            }
+            call::What::CatchUp(_) => Ok(answer::What::CatchUp(self.count("catch up").latest)),
             _ => Err(status(Code::Unsupported, "not needed")),
         }
     }
@@ -383,13 +380,11 @@ impl Metadata for FakeMaster {
         _: Request<v1::OpenSessionRequest>,
     ) -> Answer<v1::OpenSessionResponse> {
         drop(self.count("session"));
-        Ok(forebay_client::compat::with_level(
-            v1::OpenSessionResponse {
-                cluster: "fake".to_owned(),
-                session: 1,
-                level: 0,
-            },
-        ))
+        Ok(Response::new(v1::OpenSessionResponse {
+            cluster: "fake".to_owned(),
+            session: 1,
+            level: forebay_types::Level::HIGHEST.0,
+        }))
     }
 
     type CallsStream = Answers<v1::AnswerBatch>;
@@ -414,9 +409,9 @@ impl Metadata for FakeMaster {
                 }
             }
         });
-        Ok(forebay_client::compat::with_level(Box::pin(
-            UnboundedReceiverStream::new(answers),
-        )))
+        Ok(Response::new(Box::pin(UnboundedReceiverStream::new(
+            answers,
+        ))))
     }
 
     type ReadDirStream = Answers<v1::ReadDirResponse>;

@@ -1,6 +1,5 @@
 //! A worker that serves made-up bytes over real gRPC on a Unix socket, and can be made to fail.
 
-use forebay_client::compat::with_level;
 use forebay_proto::{
     convert::{code_of, status},
     v1::{
@@ -42,8 +41,6 @@ pub(crate) struct Conduct {
     pub(crate) reads: AtomicU64,
     /// The calls that have carried them.
     pub(crate) calls: AtomicU64,
-    /// It has version 0.4.
-    pub(crate) is_old: AtomicBool,
     /// Bytes that it sends.
     pub(crate) sent: AtomicU64,
     /// Bytes of a request after which it breaks off; 0: never.
@@ -135,9 +132,6 @@ impl WorkerData for Service {
         requests: Request<Streaming<v1::ReadRequest>>,
     ) -> Answer<Self::ReadsStream> {
         self.0.calls.fetch_add(1, Ordering::Relaxed);
-        if self.0.is_old.load(Ordering::Relaxed) {
-            return Err(Status::permission_denied("as in version 0.4"));
-        }
         let conduct = self.0.clone();
         let answers = requests.into_inner().map_ok(move |request| {
             conduct.answer(request).map(|piece| {
@@ -157,14 +151,8 @@ impl WorkerData for Service {
 
     type ReadStream = BoxStream<'static, Result<v1::ReadResponse, Status>>;
 
-    async fn read(&self, request: Request<v1::ReadRequest>) -> Answer<Self::ReadStream> {
-        self.0.calls.fetch_add(1, Ordering::Relaxed);
-        let pieces = self.0.answer(request.into_inner());
-        Ok(if self.0.is_old.load(Ordering::Relaxed) {
-            Response::new(pieces)
-        } else {
-            with_level(pieces)
-        })
+    async fn read(&self, _: Request<v1::ReadRequest>) -> Answer<Self::ReadStream> {
+        Err(status(Code::Unsupported, "not needed"))
     }
 
     type LoadStream = Pin<Box<dyn Stream<Item = Result<v1::LoadFileResult, Status>> + Send>>;

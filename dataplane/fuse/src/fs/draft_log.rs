@@ -38,8 +38,6 @@ pub(super) struct Counts {
 pub(super) struct Noted {
     pub(super) snapshot: Snapshot,
     pub(super) counts: Counts,
-    /// The number of the backing file that the kernel writes to, and whether a program can have mapped it.
-    pub(super) backing: Option<(u32, bool)>,
     pub(super) is_locked: bool,
 }
 
@@ -164,6 +162,15 @@ impl DraftLog {
         Ok((log, left))
     }
 
+    /// Whether the memory file of a log has a draft that the kernel writes by itself. No mount can continue with that.
+    pub(crate) fn has_passthrough(file: File) -> io::Result<bool> {
+        let (_, rows) = SlotFile::open(file, 0, ROW)?;
+        let mut rows = rows
+            .iter()
+            .map(|(_, row)| DraftRow::decode_length_delimited(&row[..]));
+        Ok(rows.any(|row| row.is_ok_and(|row| row.backing.is_some())))
+    }
+
     fn resume(&self, at: u64, bytes: &[u8]) -> io::Result<Option<Left>> {
         let row = DraftRow::decode_length_delimited(bytes)?;
         if row.flock.is_some() || row.exchange.is_some() {
@@ -171,11 +178,6 @@ impl DraftLog {
             rows.flocks.extend(row.flock.map(|lock| (at, lock)));
             rows.exchanges
                 .extend(row.exchange.map(|exchange| (at, exchange)));
-            return Ok(None);
-        }
-        if row.opens == 0 {
-            // An open that version 0.2 had not answered yet.
-            self.clear(at);
             return Ok(None);
         }
         let node = Ino(row.ino);
@@ -329,10 +331,8 @@ fn encode(node: Ino, noted: Noted) -> DraftRow {
         last: counts.last,
         renamed: counts.renamed,
         // A scratch file may be published at any time, without a copy.
-        adopted: (record.adopted || record.is_scratch()) && noted.backing.is_none(),
+        adopted: record.adopted || record.is_scratch(),
         maybe_stored: record.maybe_stored || (record.is_scratch() && !record.adopted),
-        backing: noted.backing.map(|(number, _)| number),
-        mappable: noted.backing.is_some_and(|(_, is_mappable)| is_mappable),
         kept_ns: snapshot.dirty.as_ref().map(|dirty| dirty.since_ns),
         durable: snapshot.dirty.is_some_and(|dirty| dirty.is_durable),
         unfetched: snapshot.content.is_none(),
@@ -360,22 +360,20 @@ fn decode(row: &DraftRow, content: Option<Arc<File>>, earlier: Option<Arc<File>>
         is_durable: row.durable,
         since_ns,
     });
-    // Version 0.2 does not say whether a file has changed. The content of a scratch file is replaced before it changes.
+    // The content of a scratch file is replaced before it changes.
     let is_published = row.unchanged || (record.is_scratch() && !record.maybe_stored);
     record.maybe_stored |= dirty.is_some();
     let snapshot = Snapshot {
         record,
         content,
-        is_changed: dirty.is_some() || row.backing.is_some() || (!is_published && row.writers > 0),
+        is_changed: dirty.is_some() || (!is_published && row.writers > 0),
         dirty,
         is_claimed: row.claimed,
-        is_shared: row.backing.is_some(),
         is_superseded: row.superseded,
     };
     Some(Noted {
         snapshot,
         counts,
-        backing: row.backing.map(|number| (number, row.mappable)),
         is_locked: row.locked,
     })
 }

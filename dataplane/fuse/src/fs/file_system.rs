@@ -21,7 +21,7 @@ use crate::{
     metrics::Metrics,
 };
 use forebay_client::{LocalWorker, LockSession, disk::Disk, sharing};
-use forebay_types::{Attr, Code, FileKind, Ino, Level, Name, Special};
+use forebay_types::{Attr, Code, FileKind, Ino, Name, Special};
 use forebay_vfs::{Entry, Leased, Listing, Namespace, Place, Space, Target, Usage, Vfs, Volume};
 use futures::FutureExt as _;
 use parking_lot::{Mutex, RwLock};
@@ -70,8 +70,6 @@ pub(super) struct Writing {
 
 /// What a writable mount starts with.
 pub(crate) struct Writable {
-    /// The queue of large writes that a predecessor of version 0.2 has left.
-    pub(crate) queue: Option<File>,
     /// A memory file, with the [`Nodes`] of a predecessor.
     pub(crate) nodes: File,
     /// `None`: there will be no successor.
@@ -122,17 +120,11 @@ impl<B: Backing> Fs<B> {
         }
     }
 
-    /// The same, but programs can write. `adopt` names a backing file of a predecessor by its number.
-    pub(crate) async fn writable(
-        self,
-        with: Writable,
-        adopt: impl Fn(u32) -> B,
-    ) -> anyhow::Result<Fs<B>> {
+    /// The same, but programs can write.
+    pub(crate) async fn writable(self, with: Writable) -> anyhow::Result<Fs<B>> {
         let left_settings = Settings::read(&with.nodes);
         let settings = match left_settings {
             Some(settings) => settings,
-            // Version 0.2 has left the locks of `fcntl` to the kernel, for good.
-            None if with.is_inherited => Settings::create(&with.nodes, [false; 2])?,
             None => Settings::create(&with.nodes, self.sharing().await?)?,
         };
         let session = LockSession::new(self.namespace().master().clone(), settings.session);
@@ -147,12 +139,9 @@ impl<B: Backing> Fs<B> {
         let locked = left.iter().filter(|left| left.noted.is_locked);
         let locked: Vec<_> = locked.map(|left| id(left.node)).collect();
         for left in left {
-            drafts.resume(left, &adopt)?;
+            drafts.resume(left)?;
         }
-        if let Some(queue) = &with.queue {
-            drafts.volume.resume_writes(queue).await?;
-        }
-        if left_settings.is_some() && self.namespace().level() >= Level::V0_3 {
+        if left_settings.is_some() {
             drafts.volume.resume_locks(&locked).await?;
         }
         let writing = Writing {
@@ -344,9 +333,7 @@ impl<B: Backing> Fs<B> {
             attr.ino
         } else if attr.kind != FileKind::File || !self.is_writable() {
             self.inodes().number(attr.ino)
-        } else if self.may_be_rolled_back()
-            || self.writing.as_ref().is_some_and(|it| it.has_snapshots)
-        {
+        } else if self.writing.as_ref().is_some_and(|it| it.has_snapshots) {
             let claimed = nodes.claimed(attr.ino);
             claimed.unwrap_or_else(|| self.inodes().number(attr.ino))
         } else {
@@ -409,7 +396,7 @@ impl<B: Backing> Fs<B> {
         node: Ino,
         valid: Duration,
     ) -> Duration {
-        let may_lease = !self.has_cluster_locks() && !self.renames_change_inodes();
+        let may_lease = !self.has_cluster_locks();
         let Some(writing) = self.writing.as_ref().filter(|_| may_lease) else {
             return Duration::ZERO;
         };
@@ -497,7 +484,7 @@ impl<B: Backing> Fs<B> {
     pub fn st_ino(&self, attr: &Attr) -> (Ino, bool) {
         // The kernel finds the listener of a socket by that number, so it must not change with each answer.
         let is_socket = attr.special == Some(Special::Socket);
-        // Records of earlier versions have no number for a new file.
+        // Stored records may have no number for a new file.
         let has_serial = !is_socket && attr.ino != Ino::ROOT && attr.serial != Ino(0);
         let Some(writing) = self.writing.as_ref().filter(|_| has_serial) else {
             return (attr.ino, true);

@@ -8,8 +8,8 @@ use super::{
 };
 use crate::inodes::{Backing, Inode, is_mutable, master_ino};
 use forebay_client::DraftRecord;
-use forebay_types::{Attr, Code, Ino, Level, PAGE_SIZE};
-use forebay_vfs::{Data, Durability, NewFile, ReadHandle, Start, Writer};
+use forebay_types::{Attr, Code, Ino, PAGE_SIZE};
+use forebay_vfs::{Data, Durability, NewFile, Start, Writer};
 use rustix::fs::{FallocateFlags, OFlags};
 use std::{
     fs::File,
@@ -36,16 +36,11 @@ pub(crate) struct Access {
     pub(crate) request: RequestId,
 }
 
-/// How the kernel reads and writes an open draft.
+/// A draft that the kernel has opened.
 #[derive(Debug)]
-pub(crate) enum Opened<B> {
-    /// By itself.
-    Passthrough(B),
-    /// Through this process.
-    Served {
-        /// What the kernel may have cached of the file is still right.
-        keep_cache: bool,
-    },
+pub(crate) struct Opened {
+    /// What the kernel may have cached of the file is still right.
+    pub(crate) keep_cache: bool,
 }
 
 fn lost(node: Ino) -> Failure {
@@ -69,11 +64,6 @@ impl<B: Backing> Fs<B> {
         opened
     }
 
-    /// Whether the workers fetch only the pieces of an open file that are read.
-    pub(crate) fn reads_pieces(&self, handle: &ReadHandle) -> bool {
-        handle.is_fetched_by_column() && self.namespace().level() >= Level::V0_5
-    }
-
     /// Whether a node has a draft.
     pub(crate) fn is_written(&self, node: Ino) -> bool {
         is_mutable(node) && self.volume().draft_mode(id(node)).is_some()
@@ -85,7 +75,7 @@ impl<B: Backing> Fs<B> {
     }
 
     /// Opens the draft of a node; a writer starts one if necessary. `None`: a reader has to [open](Fs::open) the published version.
-    pub(crate) async fn open_draft(&self, node: Ino, access: Access) -> Result<Option<Opened<B>>> {
+    pub(crate) async fn open_draft(&self, node: Ino, access: Access) -> Result<Option<Opened>> {
         let Access { flags, request, .. } = access;
         let mut keep_cache = true;
         if self.drafts.done(request).is_some() {
@@ -108,11 +98,7 @@ impl<B: Backing> Fs<B> {
         } else if !is_mutable(node) || !self.drafts.open(node, None, request).await {
             return Ok(None);
         }
-        let can_map = flags & OFlags::ACCMODE == OFlags::RDWR;
-        Ok(Some(match self.drafts.shared(node, can_map) {
-            Some(shared) => Opened::Passthrough(shared.backing),
-            None => Opened::Served { keep_cache },
-        }))
+        Ok(Some(Opened { keep_cache }))
     }
 
     /// A writer of a node. Also returns whether it continues with the version that the node has shown so far.
@@ -169,7 +155,7 @@ impl<B: Backing> Fs<B> {
         let is_wanted = flags.contains(OFlags::APPEND)
             || (flags & OFlags::ACCMODE == OFlags::RDWR
                 && (self.getattr(node).await).is_ok_and(|attr| attr.value.size <= PAGE_SIZE));
-        if self.may_be_rolled_back() || (is_wanted && !self.has_cluster_locks()) {
+        if is_wanted && !self.has_cluster_locks() {
             Start::Fetched
         } else {
             Start::Unfetched
@@ -344,10 +330,7 @@ impl<B: Backing> Fs<B> {
     /// Saves a write with `O_SYNC`, `O_DSYNC` or their flags of `pwritev2`. The kernel syncs only what it has written
     /// through the page cache.
     pub(crate) async fn sync_write(&self, node: Ino, flags: OFlags) -> Result<()> {
-        if flags.intersects(OFlags::SYNC)
-            && (flags & OFlags::ACCMODE == OFlags::WRONLY
-                || self.drafts.shared(node, false).is_some())
-        {
+        if flags.intersects(OFlags::SYNC) && flags & OFlags::ACCMODE == OFlags::WRONLY {
             // Boxed, because it would enlarge the future of every write.
             Box::pin(self.save(node, Durability::PowerCut)).await?;
         }
@@ -406,11 +389,6 @@ impl<B: Backing> Fs<B> {
     /// See [`Reading::renew_leases`](super::reading::Reading::renew_leases).
     pub(crate) async fn renew_leases(&self) {
         self.reading.renew_leases().await;
-    }
-
-    /// The numbers of the backing files that the kernel writes to.
-    pub(crate) fn written_backings(&self) -> Vec<u32> {
-        self.drafts.backings()
     }
 
     /// Goes on with the dirty files that a worker in this process has had since its last start. After a failure the mount

@@ -5,7 +5,6 @@
 //! ([`nodes`]), its opens ([`reading`], [`open_drafts`]), and what a successor of this process must know ([`draft_log`]).
 
 mod attributes;
-mod compat;
 pub mod directory;
 pub(crate) mod draft_log;
 mod exchange;

@@ -4,9 +4,8 @@
 //! different page caches, sizes and locks. So a node starts as an inode, and moves on to each inode that this mount publishes
 //! for it. What another node publishes gets a new node id, so that readers keep their version.
 //!
-//! Version 0.2 takes a node id from 2^63 on for a file that is open for writing, and any other for an inode. While such a
-//! FUSE host may take over the mount, a file shows its inode until a program [claims](Nodes::claim) it for writing.
-//! So it does with `readers=snapshot`, because the kernel can read an inode in passthrough.
+//! With `readers=snapshot`, a file shows its inode until a program [claims](Nodes::claim) it for writing, because the
+//! kernel can read an inode in passthrough.
 
 use crate::{
     inodes::{FIRST_MUTABLE, master_ino},

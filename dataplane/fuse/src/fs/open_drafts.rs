@@ -4,7 +4,6 @@
 //! same, which lasts until that reader has closed the file, too.
 
 use super::{
-    compat::SharedContent,
     draft_log::{Counts, DraftLog, Left, Noted},
     nodes::Nodes,
     reading::Reading,
@@ -28,12 +27,13 @@ pub(super) struct OpenDrafts<B> {
     pub(super) nodes: Nodes,
     pub(super) log: Option<DraftLog>,
     reading: Arc<Reading<B>>,
-    table: Mutex<HashMap<Ino, Entry<B>>>,
+    table: Mutex<HashMap<Ino, Entry>>,
     /// Counts the dirty ones.
     dirty: Gauge,
 }
 
-struct Entry<B> {
+#[derive(Default)]
+struct Entry {
     /// Set while the node is open in any way.
     reader: Option<Arc<Reader>>,
     /// The opens for writing, in their order …
@@ -45,7 +45,6 @@ struct Entry<B> {
     /// As in [`Counts`].
     last: u64,
     renamed: u64,
-    shared: Option<SharedContent<B>>,
     is_dirty: bool,
 }
 
@@ -67,22 +66,7 @@ impl Opener {
     }
 }
 
-impl<B> Default for Entry<B> {
-    fn default() -> Entry<B> {
-        Entry {
-            reader: None,
-            openers: Vec::new(),
-            readers: 0,
-            spare: None,
-            last: 0,
-            renamed: 0,
-            shared: None,
-            is_dirty: false,
-        }
-    }
-}
-
-impl<B> Entry<B> {
+impl Entry {
     fn counts(&self) -> Counts {
         let writers = self.openers.len() as u64;
         Counts {
@@ -140,14 +124,14 @@ impl<B: Backing> OpenDrafts<B> {
     }
 
     /// Continues with a draft of a predecessor. [`OpenDrafts::start`] has to follow.
-    pub(super) fn resume(&self, left: Left, adopt: impl Fn(u32) -> B) -> io::Result<()> {
+    pub(super) fn resume(&self, left: Left) -> io::Result<()> {
         let Left { node, noted } = left;
         let (counts, snapshot) = (noted.counts, noted.snapshot);
         if !snapshot.is_changed && !snapshot.is_superseded && snapshot.record.attr.ino != Ino(0) {
             self.nodes.set(node, snapshot.record.attr.ino);
         }
         // The predecessor was about to close it.
-        let is_left_open = snapshot.is_changed && (snapshot.dirty.is_none() || snapshot.is_shared);
+        let is_left_open = snapshot.is_changed && snapshot.dirty.is_none();
         let writers = counts.writers.max(is_left_open.into());
         let mut writers = self.volume.resume(id(node), snapshot, writers)?;
         let entry = Entry {
@@ -157,10 +141,6 @@ impl<B: Backing> OpenDrafts<B> {
             readers: counts.opens.saturating_sub(counts.writers),
             last: counts.last,
             renamed: counts.renamed,
-            shared: noted.backing.map(|(number, is_mappable)| SharedContent {
-                backing: adopt(number),
-                is_mappable,
-            }),
             is_dirty: false,
         };
         self.table.lock().insert(node, entry);
@@ -174,7 +154,7 @@ impl<B: Backing> OpenDrafts<B> {
             let (this, node) = (self.clone(), *node);
             tokio::spawn(async move {
                 if let Some(writer) = spare {
-                    this.close(node, &writer).await;
+                    let _ = writer.close().await;
                 }
                 this.settle(node).await;
             });
@@ -187,7 +167,7 @@ impl<B: Backing> OpenDrafts<B> {
             return None;
         }
         let table = self.table.lock();
-        let is_done = |entry: &Entry<B>| [entry.last, entry.renamed].contains(&request.number());
+        let is_done = |entry: &Entry| [entry.last, entry.renamed].contains(&request.number());
         let done = table.iter().find(|(_, entry)| is_done(entry));
         done.map(|(node, _)| *node)
     }
@@ -245,7 +225,8 @@ impl<B: Backing> OpenDrafts<B> {
         }
         let writer = process.and_then(|it| self.table.lock().get_mut(&node)?.start_closing(it));
         if let Some(writer) = &writer {
-            self.close(node, writer).await;
+            // No program waits for this: `close` has returned, with the error if there was one.
+            let _ = writer.close().await;
         }
         {
             let mut table = self.table.lock();
@@ -261,12 +242,6 @@ impl<B: Backing> OpenDrafts<B> {
         }
         self.settle(node).await;
         true
-    }
-
-    /// No program waits for this: `close` has returned, with the error if there was one.
-    async fn close(&self, node: Ino, writer: &Writer) {
-        self.await_mappings(node, writer).await;
-        let _ = writer.close().await;
     }
 
     /// Lets a draft end if the node is no longer open.
@@ -316,21 +291,6 @@ impl<B: Backing> OpenDrafts<B> {
         table.get(&node).map_or(0, |entry| entry.counts().opens)
     }
 
-    /// What the kernel writes to by itself. `can_map`: an open for reading and writing joins it.
-    pub(super) fn shared(&self, node: Ino, can_map: bool) -> Option<SharedContent<B>> {
-        let mut table = self.table.lock();
-        let shared = table.get_mut(&node)?.shared.as_mut()?;
-        shared.is_mappable |= can_map;
-        Some(shared.clone())
-    }
-
-    /// The numbers of the backing files that the kernel writes to.
-    pub(super) fn backings(&self) -> Vec<u32> {
-        let table = self.table.lock();
-        let shared = table.values().filter_map(|entry| entry.shared.as_ref());
-        shared.map(|shared| shared.backing.number()).collect()
-    }
-
     /// What a successor must know of a node now. Also brings its entry up to date.
     fn note(&self, node: Ino) -> Option<Noted> {
         let mut table = self.table.lock();
@@ -344,11 +304,9 @@ impl<B: Backing> OpenDrafts<B> {
             table.remove(&node);
             return None;
         }
-        let shared = entry.shared.as_ref();
         Some(Noted {
             snapshot: snapshot?,
             counts: entry.counts(),
-            backing: shared.map(|shared| (shared.backing.number(), shared.is_mappable)),
             is_locked: self.volume.is_locked(id(node)),
         })
     }

@@ -13,13 +13,11 @@ use std::{collections::BTreeSet, fs::File, io};
 const UNRECORDED: u32 = 64;
 
 /// Closes the backing files that a predecessor registered for files that are not open: the kernel would keep
-/// them, and their blocks on the disk, as long as the mount lives. `written`: those of drafts, which have no rows.
-/// Returns the rows of open files.
+/// them, and their blocks on the disk, as long as the mount lives. Returns the rows of open files.
 pub(crate) fn close_idle(
     device: &File,
     handover: &mut HandoverTable,
     rows: Vec<(u64, Row)>,
-    written: Vec<u32>,
 ) -> Vec<(u64, Row)> {
     let numbers = |rows: &[(u64, Row)]| -> BTreeSet<u32> {
         let kinds = rows.iter().map(|(_, row)| row.kind);
@@ -35,8 +33,7 @@ pub(crate) fn close_idle(
     let (open, idle): (Vec<_>, Vec<_>) = rows.into_iter().partition(|(_, row)| row.opens > 0);
     let unrecorded = last.saturating_sub(UNRECORDED)..=last.saturating_add(UNRECORDED);
     let left: BTreeSet<u32> = numbers(&idle).into_iter().chain(unrecorded).collect();
-    let used = numbers(&open).into_iter().chain(written).collect();
-    for number in left.difference(&used) {
+    for number in left.difference(&numbers(&open)) {
         // Most of the unrecorded ones do not exist.
         let _ = backing::close(device, *number);
     }
@@ -46,8 +43,8 @@ pub(crate) fn close_idle(
     open
 }
 
-/// Makes the kernel repeat the requests of a predecessor, unless that `has_requests` in a log. `false`: the mount is gone, or the
-/// predecessor was of a version before 0.4 on a kernel that cannot repeat them.
+/// Makes the kernel repeat the requests of a predecessor, unless that `has_requests` in a log. `false`: the mount is gone, or
+/// neither has them.
 pub(crate) fn resume(device: &File, has_requests: bool) -> io::Result<bool> {
     if has_requests {
         let mut polled = [PollFd::new(device, PollFlags::OUT)];

@@ -1,7 +1,6 @@
 //! The privileged actions, which are also the requests to a mounter.
 
 use crate::kernel::{closing, cpu_latency, features::KernelFeatures, mount};
-use forebay_types::Ino;
 use serde::{Deserialize, Serialize};
 use std::{
     fs::File,
@@ -21,13 +20,6 @@ pub(super) enum Action {
     Unmount(PathBuf),
     DetectFeatures(PathBuf),
     KeepCoresAwake,
-    /// As FUSE hosts up to version 0.3 ask.
-    FormerStaysOpen {
-        opener: u32,
-        thread: u32,
-        ino: Ino,
-        serial: Ino,
-    },
     /// Reading the descriptors of other users' processes takes `CAP_SYS_PTRACE`.
     StaysOpen {
         opener: u32,
@@ -75,25 +67,6 @@ impl Action {
                 Outcome::Done,
                 Some(cpu_latency::ask(Path::new(cpu_latency::DEVICE))?),
             ),
-            &Action::FormerStaysOpen {
-                opener,
-                thread,
-                ino,
-                serial,
-            } => {
-                // Without a mount point, every mount of Forebay counts.
-                let file = closing::ClosedFile {
-                    ino,
-                    serial,
-                    mount_point: PathBuf::new(),
-                };
-                Action::StaysOpen {
-                    opener,
-                    thread,
-                    file,
-                }
-                .perform()?
-            }
             Action::StaysOpen {
                 opener,
                 thread,

@@ -66,7 +66,7 @@ fn admit(request: &[u8], staging: &Path) -> io::Result<Action> {
         Action::DetectFeatures(_) => {
             return Ok(Action::DetectFeatures(staging.with_extension("probe")));
         }
-        Action::KeepCoresAwake | Action::FormerStaysOpen { .. } | Action::StaysOpen { .. } => {
+        Action::KeepCoresAwake | Action::StaysOpen { .. } => {
             return Ok(action);
         }
     };
@@ -86,7 +86,6 @@ fn admit(request: &[u8], staging: &Path) -> io::Result<Action> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mounter::action::Outcome;
 
     fn request(at: &str) -> Vec<u8> {
         postcard::to_allocvec(&Action::Mount {
@@ -109,16 +108,6 @@ mod tests {
             "/staging2/1/m",
         ] {
             assert!(!is_admitted(at), "{at}");
-        }
-    }
-
-    #[test]
-    fn the_question_of_an_older_host_about_a_close_is_answered() {
-        let (own, parent) = (std::process::id(), std::os::unix::process::parent_id());
-        for (opener, stays_open) in [(own, false), (parent, true)] {
-            let request = postcard::to_allocvec(&(6_u32, opener, own, u64::MAX, u64::MAX)).unwrap();
-            let action = admit(&request, Path::new("/staging")).unwrap();
-            assert_eq!(action.perform().unwrap().0, Outcome::Flag(stays_open));
         }
     }
 

@@ -5,7 +5,6 @@
 use crate::{fs::Fs, kernel::backing::BackingFile};
 use forebay_client::SocketWorker;
 use forebay_proto::v1::{AwaitRequest, DirtyRequest};
-use forebay_types::Code;
 use forebay_vfs::now_ns;
 use parking_lot::Mutex;
 use std::{collections::HashMap, sync::Arc, time::Duration};
@@ -56,12 +55,8 @@ impl Barrier {
                 // Readers start without masters, and see the last known state.
                 () = namespace.cut_off_changed(false), if fresh && !self.fs.is_writable() => return Ok(()),
             };
-            let dirty =
-                match answer.map_err(|_| Status::unavailable("the masters do not answer"))? {
-                    // Masters of an earlier version.
-                    Err(error) if error.code == Code::Unsupported => None,
-                    dirty => dirty.map_err(|error| Status::unavailable(error.message))?,
-                };
+            let answer = answer.map_err(|_| Status::unavailable("the masters do not answer"))?;
+            let dirty = answer.map_err(|error| Status::unavailable(error.message))?;
             let dirty = dirty.filter(|dirty| {
                 dirty.oldest_ns
                     <= *self

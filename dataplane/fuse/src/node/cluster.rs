@@ -29,15 +29,9 @@ impl Cluster {
     pub(super) async fn await_ticket(&self, volume: &str) -> Result<()> {
         let ask = || {
             let (mut metadata, volume) = (self.master.metadata(), volume.to_owned());
-            async move {
-                match metadata.await_ticket(AwaitTicketRequest { volume }).await {
-                    // Masters before version 0.2.0 require no tickets.
-                    Err(status) if status.code() == tonic::Code::Unimplemented => Ok(()),
-                    answer => answer.map(drop),
-                }
-            }
+            async move { metadata.await_ticket(AwaitTicketRequest { volume }).await }
         };
-        self.master.retrying("ticket", ask).await
+        self.master.retrying("ticket", ask).await.map(drop)
     }
 }
 

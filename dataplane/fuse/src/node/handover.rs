@@ -2,6 +2,7 @@
 //! settings and its open inodes.
 
 use crate::{
+    fs::{draft_log::DraftLog, nodes::Settings},
     inodes::handover_table::ROWS,
     keeper::{KeeperClient, REQUESTS},
     mounter::Mounter,
@@ -27,6 +28,8 @@ pub(super) struct Handover {
     pub(super) file: File,
     /// The predecessor has recorded its requests, because the kernel cannot repeat them.
     pub(super) has_requests: bool,
+    /// Why this version cannot continue with what the predecessor has left.
+    pub(super) obstacle: Option<String>,
 }
 
 impl Handover {
@@ -41,8 +44,11 @@ impl Handover {
             group,
         } = read(&file)?;
         anyhow::ensure!(capabilities != 0, "it was never served");
+        let volume = volume.unwrap_or_default();
+        let is_unknown = volume.writable && has_unknown_writes(keeper, id)?;
         Ok(Handover {
-            volume: volume.unwrap_or_default(),
+            obstacle: is_unknown.then(|| UNKNOWN_WRITES.to_owned()),
+            volume,
             capabilities,
             group,
             device: device.into(),
@@ -74,6 +80,18 @@ impl Handover {
         keeper.put(&device_name, device.into()).await;
         Ok(())
     }
+}
+
+const UNKNOWN_WRITES: &str = "an old FUSE host has opened its files for writing: run Forebay 0.5 on this node until they are closed, or stop the pods that use the volume";
+
+/// Whether a writable volume has state that this version does not read: no settings, queued writes, or files that the
+/// kernel writes by itself.
+fn has_unknown_writes(keeper: &KeeperClient, id: &str) -> io::Result<bool> {
+    let file = |purpose| io::Result::Ok(keeper.get(&format!("{purpose}/{id}"))?.map(File::from));
+    let settings = file("nodes")?.and_then(|nodes| Settings::read(&nodes));
+    let queue = file("queue")?.map(|queue| queue.metadata()).transpose()?;
+    let has_passthrough = file("drafts")?.map(DraftLog::has_passthrough).transpose()?;
+    Ok(settings.is_none() || queue.is_some_and(|it| it.len() > 0) || has_passthrough == Some(true))
 }
 
 /// What the names of mounts start with at the keeper.

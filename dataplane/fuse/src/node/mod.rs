@@ -9,6 +9,7 @@ mod context;
 mod handover;
 mod service;
 mod slot;
+mod turn;
 mod volume;
 mod volumes;
 
@@ -20,30 +21,22 @@ use crate::{
     metrics::Metrics,
     mounter::Mounter,
 };
-use anyhow::Context;
 use cluster::Clusters;
 use context::NodeContext;
 use forebay_config::NodeConfig;
 use forebay_proto::v1::fuse_host_server::FuseHostServer;
 use forebay_rpc::{Dialer, Server};
-use forebay_service::Shutdown;
+use forebay_service::{Shutdown, http::Readiness};
 use futures::{FutureExt as _, future::BoxFuture};
 use prometheus_client::registry::Registry;
 use service::Service;
-use std::{
-    fs::{self, File, TryLockError},
-    path::Path,
-    sync::Arc,
-    time::Duration,
-};
+use std::{fs::File, path::Path, sync::Arc, time::Duration};
 use tokio::time::sleep;
 use tonic::service::Routes;
 use volumes::Volumes;
 
-/// How often a process that should end checks whether a volume is still mounted …
+/// How often a process that should end checks whether a volume is still mounted.
 const UNUSED: Duration = Duration::from_secs(1);
-/// … and its successor whether it has ended.
-const TURN: Duration = Duration::from_millis(50);
 
 /// How long shutdown waits for volumes that are being attached or detached.
 const LAST_ANSWERS: Duration = Duration::from_secs(10);
@@ -65,8 +58,7 @@ impl NodeHost {
     ) -> BoxFuture<'a, anyhow::Result<NodeHost>> {
         // Compiled here, not again in every program.
         async move {
-            let turn = turn(&config.socket.with_extension("lock")).await;
-            let turn = turn.context("cannot tell whether another process serves the volumes")?;
+            let turn = turn::take(config, dialer).await?;
             let metrics = Metrics::register(registry);
             let mounter = match &config.mounter {
                 Some(socket) => Mounter::delegate(socket).await?,
@@ -105,6 +97,12 @@ impl NodeHost {
         .boxed()
     }
 
+    /// Says why this process is not ready: it has declined a volume. That stops a rollout.
+    pub fn readiness(&self) -> Readiness {
+        let volumes = self.volumes.clone();
+        Arc::new(move || volumes.declined())
+    }
+
     /// Whether the volumes wait for a successor when this process ends.
     pub fn outlives_process(&self) -> bool {
         self.volumes.context().keeper.is_some()
@@ -140,28 +138,6 @@ impl NodeHost {
     /// Ends all volumes.
     pub async fn close(&self) {
         self.volumes.close().await;
-    }
-}
-
-/// Waits until no other process serves the volumes. One that should end continues until it can do so without harm.
-async fn turn(lock: &Path) -> std::io::Result<File> {
-    if let Some(dir) = lock.parent() {
-        fs::create_dir_all(dir)?;
-    }
-    let file = File::create(lock)?;
-    let mut logged = false;
-    loop {
-        match file.try_lock() {
-            Ok(()) => return Ok(file),
-            Err(TryLockError::Error(error)) => return Err(error),
-            Err(TryLockError::WouldBlock) => {}
-        }
-        if !std::mem::replace(&mut logged, true) {
-            tracing::info!(
-                "another FUSE host still serves the volumes of this node; waiting for its end"
-            );
-        }
-        sleep(TURN).await;
     }
 }
 

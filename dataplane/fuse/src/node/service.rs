@@ -86,7 +86,13 @@ impl FuseHost for Service {
             };
             match &*state {
                 VolumeState::None => {}
-                VolumeState::Waiting(handover) => volumes.push(faulty(&handover.volume, WAITING)),
+                VolumeState::Waiting(handover) => {
+                    let declined = slot.declined.lock();
+                    volumes.push(faulty(
+                        &handover.volume,
+                        declined.as_deref().unwrap_or(WAITING),
+                    ));
+                }
                 VolumeState::Served(served) => volumes.push(volumes_response::State {
                     stale: served.is_stale(),
                     ..faulty(&served.volume, &served.fault())

@@ -12,7 +12,7 @@ pub(super) enum VolumeState {
     /// There is none.
     #[default]
     None,
-    /// A predecessor mounted it, and it is not served yet: its masters are unreachable.
+    /// A predecessor mounted it, and it is not served yet: its masters are unreachable, or it was declined.
     Waiting(Handover),
     /// It is served.
     Served(Served),
@@ -25,6 +25,8 @@ pub(super) struct Slot {
     /// The volume when the lock was last released. While a volume is being taken over, which may last as long as its
     /// masters are unreachable, status requests must not report that there is none.
     volume: Mutex<Option<Volume>>,
+    /// Why this version has declined to take the volume over, for as long as that waits.
+    pub(super) declined: Mutex<Option<String>>,
 }
 
 impl Slot {
@@ -69,6 +71,9 @@ impl DerefMut for Locked<'_> {
 
 impl Drop for Locked<'_> {
     fn drop(&mut self) {
+        if !matches!(*self.state, VolumeState::Waiting(_)) {
+            *self.slot.declined.lock() = None;
+        }
         *self.slot.volume.lock() = match &*self.state {
             VolumeState::None => None,
             VolumeState::Waiting(handover) => Some(handover.volume.clone()),

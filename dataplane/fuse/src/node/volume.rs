@@ -22,7 +22,7 @@ use forebay_client::{
     call::{jittered, share},
 };
 use forebay_proto::{
-    convert::status,
+    convert::{code_of, status},
     v1::{HandoverRecord, Volume},
 };
 use forebay_service::Shutdown;
@@ -108,6 +108,7 @@ pub(super) async fn serve(node: &NodeContext, volume: Volume) -> Result<Served, 
         device,
         file,
         has_requests: false,
+        obstacle: None,
     };
     if let Some(keeper) = &node.keeper {
         handover.leave_with(keeper).await.map_err(cannot)?;
@@ -128,6 +129,8 @@ pub(super) enum TakeoverError {
     Gone,
     /// It failed for this reason, and may be tried again.
     NotYet(String),
+    /// This version cannot serve it, for this reason. Nothing has changed, so the previous version can take it back.
+    Declined(String),
 }
 
 /// Continues to serve the volume of a predecessor. The masters only need to be reachable.
@@ -136,17 +139,22 @@ pub(super) async fn take_over(
     handover: &Handover,
 ) -> Result<Served, TakeoverError> {
     let failed = |error: io::Error| TakeoverError::NotYet(error.to_string());
+    if let Some(why) = &handover.obstacle {
+        return Err(TakeoverError::Declined(why.clone()));
+    }
     if !takeover::resume(&handover.device, handover.has_requests).map_err(failed)? {
         return Err(TakeoverError::Gone);
     }
     let volume = handover.volume.clone();
     let mount_point = PathBuf::from(&volume.mount_point);
-    let refused = |status: Status| TakeoverError::NotYet(status.message().to_owned());
+    let refused = |status: Status| match code_of(&status) {
+        Code::UpgradePending => TakeoverError::Declined(status.message().to_owned()),
+        _ => TakeoverError::NotYet(status.message().to_owned()),
+    };
     let prepared = prepare(node, &volume, true).await.map_err(refused)?;
     let table = handover.file.try_clone().and_then(HandoverTable::open);
     let (mut table, rows) = table.map_err(failed)?;
-    let written = prepared.fs.written_backings();
-    let open = takeover::close_idle(&handover.device, &mut table, rows, written);
+    let open = takeover::close_idle(&handover.device, &mut table, rows);
     prepared.record_in(table, open);
     let device = handover.device.try_clone().map_err(failed)?;
     let link = Link::Inherited(device, handover.capabilities);
@@ -200,13 +208,7 @@ async fn prepare(
             .keeper
             .as_ref()
             .map(|keeper| DraftLog::open(keeper, &volume.id));
-        let queue = node
-            .keeper
-            .as_ref()
-            .map(|keeper| keeper.get(&format!("queue/{}", volume.id)));
-        let queue = queue.transpose();
         let with = Writable {
-            queue: queue.map_err(internal)?.flatten().map(File::from),
             nodes: file("nodes").await.map_err(internal)?,
             log: OptionFuture::from(log)
                 .await
@@ -214,7 +216,7 @@ async fn prepare(
                 .map_err(internal)?,
             is_inherited,
         };
-        let writable = fs.writable(with, |number| BackingFile::adopt(&device, number));
+        let writable = fs.writable(with);
         fs = writable
             .await
             .map_err(|error| Status::unavailable(format!("{error:#}")))?;

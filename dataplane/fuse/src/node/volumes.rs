@@ -4,6 +4,7 @@ use super::{
     context::NodeContext,
     handover::{DEVICE_PREFIX, Handover},
     slot::{Slot, VolumeState},
+    turn::decline,
     volume::{self, Served, TakeoverError},
 };
 use backon::BackoffBuilder;
@@ -103,9 +104,19 @@ impl Volumes {
                 Err(TakeoverError::NotYet(error)) => {
                     drop(state);
                     tracing::warn!(volume = id, error, "cannot take a volume over yet");
-                    sleep(waits.next().unwrap_or_default()).await;
+                }
+                Err(TakeoverError::Declined(why)) => {
+                    if slot.declined.lock().replace(why.clone()).is_none() {
+                        tracing::error!(
+                            volume = id,
+                            why,
+                            "declined to take a volume over: its programs wait"
+                        );
+                    }
+                    drop(state);
                 }
             }
+            sleep(waits.next().unwrap_or_default()).await;
         }
     }
 
@@ -144,7 +155,9 @@ impl Volumes {
                         *state = VolumeState::Served(served);
                         return Ok(());
                     }
-                    Err(TakeoverError::NotYet(error)) => return Err(Status::unavailable(error)),
+                    Err(TakeoverError::NotYet(error) | TakeoverError::Declined(error)) => {
+                        return Err(Status::unavailable(error));
+                    }
                     Err(TakeoverError::Gone) => {}
                 }
             }
@@ -191,6 +204,14 @@ impl Volumes {
             VolumeState::Served(served) => Some(with(served)),
             VolumeState::None | VolumeState::Waiting(_) => None,
         }
+    }
+
+    /// Why a volume of the predecessor was declined, if one was.
+    pub(super) fn declined(&self) -> Option<String> {
+        let slots = self.inner.slots.lock();
+        slots
+            .iter()
+            .find_map(|(id, slot)| Some(decline(id, slot.declined.lock().as_ref()?)))
     }
 
     /// Whether any volume is mounted.

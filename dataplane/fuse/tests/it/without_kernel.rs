@@ -314,7 +314,6 @@ async fn a_truncation_takes_effect_while_the_file_is_copied_for_its_upload() {
         }),
         is_changed: true,
         is_claimed: false,
-        is_shared: false,
         is_superseded: false,
     };
     let (volume, id) = (f.fs.volume(), DraftId(1));

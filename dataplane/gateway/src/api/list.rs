@@ -55,7 +55,7 @@ impl Start {
         }
     }
 
-    /// The key, a NUL and the time. A gateway of version 0.4 takes all of it for a key, and continues at the same place.
+    /// The key, a NUL and the time.
     fn token(&self) -> String {
         URL_SAFE_NO_PAD.encode(format!("{}\0{}", self.after, self.since_ns))
     }

@@ -15,7 +15,6 @@ use forebay_namespace::{
 use forebay_proto::v1::{
     DailyUsageRequest, DailyUsageResponse, Traffic, daily_usage_response::Row,
 };
-use forebay_types::Level;
 use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeSet,
@@ -118,9 +117,6 @@ impl Ledger {
 
     /// A failed command is not repeated, because it may have taken effect.
     async fn commit(&self) -> Result<()> {
-        if self.context.proposer.level() < Level::V0_3 {
-            return Ok(());
-        }
         let _alone = self.committing.write().await;
         let rows = self.books().close_days();
         for rows in rows.chunks(BATCH) {

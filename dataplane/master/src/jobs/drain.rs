@@ -80,16 +80,6 @@ impl Drain {
         let source = workers.iter().find(|it| it.id == self.worker).cloned();
         let unavailable = |text| Error::new(Code::Unavailable, text);
         let source = source.ok_or_else(|| unavailable("the worker no longer sends heartbeats"))?;
-        if !self
-            .context
-            .fleet
-            .workers()
-            .can_hand_over(Instant::now().into_std())
-        {
-            return Err(unavailable(
-                "some workers run an older version: upgrade them first",
-            ));
-        }
         workers.retain(|it| it.id != self.worker && !leaving.contains(&it.id.to_string()));
         if workers.is_empty() {
             return Err(unavailable(

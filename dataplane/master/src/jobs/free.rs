@@ -7,7 +7,7 @@ use forebay_namespace::{
     tree::{Namespace, Resolved},
 };
 use forebay_proto::v1;
-use forebay_types::{Code, FileId, MountId, policy::is_within};
+use forebay_types::{FileId, MountId, policy::is_within};
 use futures::{FutureExt, future::join_all};
 use std::{future::Future, time::Instant};
 use tokio::sync::mpsc;
@@ -58,11 +58,8 @@ pub(crate) async fn free(
 ) -> Result<v1::FreeResponse> {
     let mut freed = v1::FreeResponse::default();
     if let Some(mounts) = whole_mounts(namespace, &start)? {
-        match free_mounts(fleet, &mounts, &mut freed).await {
-            // Workers before version 0.4.
-            Err(error) if error.code == Code::Unsupported => {}
-            done => return done.map(|()| freed),
-        }
+        free_mounts(fleet, &mounts, &mut freed).await?;
+        return Ok(freed);
     }
     let total = parking_lot::Mutex::new(&mut freed);
     in_batches(FILES, namespace, start, Filter::default(), async |files| {

@@ -95,6 +95,10 @@ impl MasterContext {
         let proposer = &self.proposer;
         // A leader installs no snapshot: this stays the state for the whole term.
         let meta = &self.machine.meta();
+        if meta.level() < Level::FLOOR {
+            // Every process that this master talks to knows it.
+            proposer.raise_level(Level::FLOOR).await?;
+        }
         let candidate = uuid::Uuid::new_v4().to_string();
         // Proposed even if it is known: with the answer, everything in the journal is applied.
         let cluster = meta.cluster()?.unwrap_or_else(|| candidate.clone());
@@ -114,9 +118,9 @@ impl MasterContext {
         );
         let upgrade = Arc::new(upgrade);
         if founded && let Err(why) = upgrade.raise_silently(Level::HIGHEST).await {
-            tracing::warn!(%why, "the new cluster starts at the lowest feature level");
+            tracing::warn!(%why, "the new cluster starts at the feature level of the previous release");
         }
-        if meta.level() >= Level::V0_4 && meta.is_new()? {
+        if meta.is_new()? {
             let chance = chance::draw();
             proposer.propose(Command::StartEra { chance }).await?;
         }
@@ -148,7 +152,6 @@ impl MasterContext {
             meta: meta.clone(),
             mounts: mounts.clone(),
             journal: proposer.clone(),
-            levels: upgrade.clone(),
             workers: Arc::new(Port::new(fleet.clone(), meta.clone())),
             metrics: self.metrics.namespace.clone(),
             has_predecessor: !founded,
@@ -192,7 +195,7 @@ impl MasterContext {
             cluster,
             first_ino,
 
-            warmups: Warmups::new(context.clone(), upgrade.clone())?,
+            warmups: Warmups::new(context.clone())?,
             renewals,
             context,
             upgrade,

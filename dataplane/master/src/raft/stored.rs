@@ -75,7 +75,7 @@ impl Stored {
     pub(crate) fn migrate(self, data_dir: &DataDir, kv: &dyn Kv) -> anyhow::Result<()> {
         if self.has_legacy_tables || self.has_legacy_journal {
             tracing::info!(dir = %data_dir.path().display(), "migrating the metadata of version 0.1");
-            data_dir.require(Level::V0_3)?;
+            data_dir.require(Level::TRANSLATED)?;
         }
         if self.has_legacy_journal {
             journal::rewrite(kv, legacy::translate)?;

@@ -375,7 +375,7 @@ mod tests {
         let hub = Hub::new();
         let mut stream = Box::pin(hub.subscribe(OWN, Shutdown::new()));
         stream.next().await;
-        hub.set_level(Level::V0_3);
+        hub.set_level(Level(1));
         hub.publish_all(9);
         let message = stream.next().await.unwrap();
         assert_eq!((message.all, message.level, message.reported), (true, 1, 9));

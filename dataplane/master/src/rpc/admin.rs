@@ -211,7 +211,6 @@ impl Admin for AdminService {
             journal_index: self.proposer.raft().status().applied,
             problems,
             usage,
-            has_access_policy: meta.policy().is_some(),
             has_gateway_access: term.announced.has_gateway_access(),
             has_volume_pods: term.announced.has_pods(),
             zones_revision: term.workers().zones_revision(),
@@ -335,13 +334,6 @@ impl Admin for AdminService {
     ) -> std::result::Result<Response<v1::Job>, Status> {
         self.metrics.call("Copy");
         let (term, who) = (self.settled_term().await?, caller_name(&request));
-        if !term.workers().can_hand_over(Instant::now()) {
-            return Err(Error::new(
-                Code::UpgradePending,
-                "some workers are too old to copy files: upgrade them",
-            )
-            .into());
-        }
         Ok(Response::new(
             copy::ensure(&term.stores, who, request.into_inner()).await?,
         ))
@@ -429,8 +421,6 @@ impl Admin for AdminService {
     ) -> std::result::Result<Response<v1::SetGatewayAccessResponse>, Status> {
         self.metrics.call("SetGatewayAccess");
         let term = self.leadership.confirmed_term().await?;
-        let raised = term.upgrade.raise(Level::V0_3).await;
-        raised.map_err(|error| error.context("cannot use a gateway yet"))?;
         let (who, tenants) = (caller_name(&request), request.get_ref().tenants.len());
         if term.announced.set_gateway_access(request.into_inner()) {
             tracing::info!(
@@ -458,11 +448,6 @@ impl Admin for AdminService {
     ) -> std::result::Result<Response<v1::SetZonesResponse>, Status> {
         self.metrics.call("SetZones");
         let term = self.leadership.confirmed_term().await?;
-        if request.get_ref().are_separate {
-            // Older workers would disagree about the homes.
-            let raised = term.upgrade.raise(Level::V0_5).await;
-            raised.map_err(|error| error.context("cannot place files by zone yet"))?;
-        }
         term.workers().set_zones(request.into_inner())?;
         Ok(Response::new(v1::SetZonesResponse {}))
     }

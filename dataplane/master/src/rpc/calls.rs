@@ -12,7 +12,6 @@ use crate::{
     metrics::Metrics,
     raft::{proposer::Proposer, watch::Hub},
 };
-use forebay_client::compat;
 use forebay_meta::{Command, Reply};
 use forebay_namespace::{
     change::{self, Intent, Origin},
@@ -30,7 +29,7 @@ use forebay_types::{Code, Ino, Op, SessionId};
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use std::{
     pin::Pin,
-    sync::{Arc, Once},
+    sync::Arc,
     task::{Context, Poll},
     time::{Duration, Instant},
 };
@@ -47,9 +46,6 @@ const MAX_IN_FLIGHT: usize = 8_192;
 const INLINE_TIME: Duration = Duration::from_micros(250);
 /// … and are then read by up to this many threads, which use all cores and the queue of the disk.
 const MAX_THREADS: usize = 16;
-
-/// Of callers of version 0.1. Its FUSE hosts do not log the answer, and call again and again.
-static WARNING: Once = Once::new();
 
 /// A read with the id of its call.
 type Read = (u32, Request);
@@ -331,12 +327,6 @@ impl Stream for Calls {
                     Some(Ok(batch)) => {
                         this.accept(batch.calls, &mut answers);
                         accepted = true;
-                    }
-                    Some(Err(status)) if compat::is_undecodable(&status) => {
-                        this.incoming = None;
-                        let why = compat::conflict("the caller, whose request cannot be decoded,");
-                        WARNING.call_once(|| tracing::warn!(why, "refused a client"));
-                        return Poll::Ready(Some(Err(Error::new(Code::Unsupported, why).into())));
                     }
                     // Nobody is left to answer.
                     Some(Err(_)) => return Poll::Ready(None),

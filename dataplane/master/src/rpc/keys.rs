@@ -8,10 +8,9 @@ use crate::{
 use forebay_namespace::{
     error::{Error, Result},
     keys::{change::Stored, list::list, uploads::Uploads},
-    ports::Levels as _,
 };
 use forebay_proto::v1::{self, gateways_server::Gateways, keys_server::Keys};
-use forebay_types::{Code, Ino, Level, policy::is_within};
+use forebay_types::{Code, Ino, policy::is_within};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -42,10 +41,6 @@ impl KeyService {
         }
         if adds {
             term.context.proposer.disk().require_room()?;
-        }
-        // Workers of version 0.2 take no objects.
-        if need == Need::Write && term.upgrade.level() < Level::V0_3 {
-            term.upgrade.raise(Level::V0_3).await?;
         }
         Ok(term)
     }

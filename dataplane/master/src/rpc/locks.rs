@@ -15,7 +15,7 @@ use forebay_namespace::{
     tree::unknown,
 };
 use forebay_proto::v1::{self, lock_request::Action, locks_server};
-use forebay_types::{Code, Conflict, Ino, Level, Lock, LockKind, LockSessionId, MountSpec};
+use forebay_types::{Code, Conflict, Ino, Lock, LockKind, LockSessionId, MountSpec};
 use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _, path::Path, sync::Arc, time::Instant};
 use tonic::{Request, Response, Status};
 
@@ -265,10 +265,6 @@ impl locks_server::Locks for LockService {
         }
         let task = Task::read(request.action)?;
         let term = self.leadership.confirmed_term().await?;
-        if term.upgrade.level() < Level::V0_3 {
-            let text = "locks and claims need a higher feature level: run 'forebay upgrade finish'";
-            return Err(Error::new(Code::Unsupported, text).into());
-        }
         let call = Call {
             service: self,
             term: &term,

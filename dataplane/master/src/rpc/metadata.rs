@@ -17,7 +17,7 @@ use crate::{
     leader::leadership::Leadership,
     metrics::Metrics,
     raft::{proposer::Proposer, watch::Hub},
-    workers::settings::spreading,
+    upgrade::admit_version,
 };
 use forebay_client::compat;
 use forebay_meta::{Command, Reply};
@@ -191,10 +191,9 @@ impl Metadata for MetadataService {
                 .map_err(Error::from)?
                 .unwrap_or_else(|| format!("of session {session}")),
         };
-        let presence = term
-            .upgrade
-            .hosts
-            .enter(name, Level(request.get_ref().level));
+        let level = Level(request.get_ref().level);
+        admit_version(level, format!("the FUSE host {name}"))?;
+        let presence = term.upgrade.hosts.enter(name, level);
         let (authorizer, mut filter) = (self.authorizer.clone(), WatchFilter::default());
         let changes = self.hub.subscribe(session, term.shutdown.clone());
         let mut lost_below = term
@@ -318,10 +317,9 @@ impl Metadata for MetadataService {
             // This waits for the rename of a large directory that only the under store has made so far.
             let is_current = term.namespace.is_current(file.id.ino, true).await?;
             moved = term.namespace.moved(&file)?;
-            let is_outdated = || match (used, term.namespace.meta().mount(file.mount)) {
-                (Some(used), Some(mount)) => used != generation(&*mount.spec),
-                // Workers of version 0.3 say it only in their heartbeats.
-                _ => spreading(&term, Instant::now().into_std()).contains(&file.mount),
+            let is_outdated = || {
+                let mount = term.namespace.meta().mount(file.mount);
+                mount.is_some_and(|mount| used.is_some_and(|used| used != generation(&*mount.spec)))
             };
             if moved.is_none() && is_current && is_outdated() {
                 // The worker has looked in one of two stores, and tries again.

@@ -5,7 +5,6 @@ use crate::{
     raft::{node_id, proposer::Proposer},
     upgrade::survey::too_old,
 };
-use forebay_client::compat;
 use forebay_consensus::ChunkError;
 use forebay_namespace::error::{Error, Result, blocking};
 use forebay_proto::v1::{
@@ -51,7 +50,7 @@ impl raft_server::Raft for RaftService {
             node,
             cluster: self.data_dir.cluster().unwrap_or_default(),
             // An older master then refuses our messages, and never gets a command that would stop it.
-            opened: Level(level) >= self.proposer.level()
+            opened: Level(level) >= self.proposer.level().max(Level::FLOOR)
                 && self.leadership.peers().opened(to, &token),
             level: Level::HIGHEST.0,
             disk_percent: self.proposer.disk().percent(),
@@ -149,9 +148,6 @@ impl RaftService {
     async fn identify(&self, peers: &RaftPeers) -> Result<()> {
         let RaftPeers { from, address, .. } = peers;
         let master = node_id::master_of(*from);
-        if peers.token.is_empty() {
-            return Err(self.refuse_version(compat::conflict(format!("master {master}"))));
-        }
         let known = if self.proposer.raft().members().is_empty() {
             // A node that joins knows no addresses yet.
             address.parse().ok()

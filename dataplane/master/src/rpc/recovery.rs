@@ -9,7 +9,10 @@ use crate::{
     recovery::{heal::require_empty, survivor},
 };
 use forebay_meta::Command;
-use forebay_namespace::error::{self, Error};
+use forebay_namespace::{
+    error::{self, Error},
+    ports::Journal as _,
+};
 use forebay_proto::{
     convert::requested_mount,
     v1::{self, recovery_server::Recovery},
@@ -129,7 +132,7 @@ impl Recovery for RecoveryService {
         self.metrics.call("ReleaseLost");
         let term = self.leadership.confirmed_term().await?;
         let entry = Entry::new(caller_name(&request), "release lost files", &term.cluster);
-        let released = term.upgrade.propose(Command::ReleaseLost).await;
+        let released = term.context.proposer.propose(Command::ReleaseLost).await;
         entry.close(&released);
         released?;
         Ok(Response::new(v1::ReleaseLostResponse {}))

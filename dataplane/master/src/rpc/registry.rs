@@ -6,18 +6,16 @@ use crate::{
     leader::leadership::Leadership,
     metrics::Metrics,
     raft::proposer::now_ns,
+    upgrade::admit_version,
 };
-use forebay_client::compat;
 use forebay_namespace::error::Error;
 use forebay_proto::v1::{self, registry_server::Registry};
-use forebay_rpc::Dialer;
 use forebay_types::{Code, Level, MountId};
 use std::{sync::Arc, time::Instant};
 use tonic::{Request, Response, Status};
 
 pub(crate) struct RegistryService {
     pub(crate) authorizer: Arc<Authorizer>,
-    pub(crate) dialer: Dialer,
     pub(crate) leadership: Arc<Leadership>,
     pub(crate) metrics: Arc<Metrics>,
 }
@@ -55,13 +53,7 @@ impl Registry for RegistryService {
         }
         let worker = request.worker.clone().unwrap_or_default();
         let level = Level(request.level);
-        // Version 0.1 has no certificates.
-        if level == Level::BASE
-            && node.is_none()
-            && let Ok(address) = worker.address.parse()
-        {
-            compat::refuse_worker(self.dialer.channel(&address), &address).await?;
-        }
+        admit_version(level, format!("the worker at {}", worker.address))?;
         if level < term.upgrade.level() {
             tracing::warn!(
                 address = worker.address,

@@ -26,11 +26,6 @@ impl Hosts {
         Presence(self.clone(), process)
     }
 
-    /// Whether every connected host knows a level. Older ones are admitted after the level has risen.
-    pub(crate) fn all_know(&self, level: Level) -> bool {
-        self.0.lock().keys().all(|host| host.level >= Some(level))
-    }
-
     pub(super) fn processes(&self) -> Vec<Process> {
         self.0.lock().keys().cloned().collect()
     }

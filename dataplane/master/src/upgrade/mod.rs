@@ -8,10 +8,9 @@ use crate::{
     raft::{node_id, proposer::Proposer, transport::Peers},
     workers::registry::Workers,
 };
-use forebay_meta::Command;
 use forebay_namespace::{
     error::{Error, Result},
-    ports::{Journal as _, Levels},
+    ports::Levels,
 };
 use forebay_types::{Code, Level};
 use futures::future::join_all;
@@ -25,6 +24,14 @@ use tokio::{
 
 /// How long a new leader waits for the FUSE hosts of the previous one, which retry every two to four seconds.
 const HOSTS_RETURN: Duration = Duration::from_secs(5);
+
+/// Refuses a worker or FUSE host that knows only a level below the floor.
+pub(crate) fn admit_version(known: Level, peer: String) -> Result<()> {
+    match known.refuse_peer(peer) {
+        Some(why) => Err(Error::new(Code::UpgradePending, why)),
+        None => Ok(()),
+    }
+}
 
 /// Exists for one term.
 pub(crate) struct Upgrade {
@@ -98,12 +105,6 @@ impl Upgrade {
         self.proposer.raise_level(wanted).await?;
         Ok(true)
     }
-
-    /// Raises the level as far as a command needs it, and proposes that.
-    pub(crate) async fn propose(&self, command: Command) -> Result<()> {
-        self.raise(command.level()).await?;
-        self.proposer.propose(command).await.map(drop)
-    }
 }
 
 #[tonic::async_trait]
@@ -116,9 +117,5 @@ impl Levels for Upgrade {
             );
         }
         Ok(())
-    }
-
-    fn hosts_know(&self, level: Level) -> bool {
-        self.hosts.all_know(level)
     }
 }

@@ -69,11 +69,12 @@ pub(crate) fn obstacle(processes: &[Process], wanted: Level) -> Option<String> {
 
 /// Why a master that knows only the level `known` may not be in a cluster, if that is so.
 pub(crate) fn too_old(master: u64, known: Level, cluster: Level) -> Option<String> {
-    (known < cluster).then(|| {
+    let behind = (known < cluster).then(|| {
         format!(
             "master {master} knows only feature level {known}, and the cluster has level {cluster}: upgrade that master"
         )
-    })
+    });
+    known.refuse_peer(format!("master {master}")).or(behind)
 }
 
 #[cfg(test)]

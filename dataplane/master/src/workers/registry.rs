@@ -330,14 +330,6 @@ impl Workers {
         self.known.lock().get(&id).is_some_and(|w| w.is_live(now))
     }
 
-    /// Whether all live workers can take files from each other. An older one ignores the fields that ask for it.
-    pub(crate) fn can_hand_over(&self, now: Instant) -> bool {
-        let known = self.known.lock();
-        known
-            .values()
-            .all(|w| !w.is_live(now) || w.level >= Level::V0_3)
-    }
-
     /// The `joined_s` of a worker with an empty data directory: later than that of all which may have cached something, or
     /// 0 if it has nobody to ask.
     pub(crate) fn join_time(&self, now: Instant, now_s: u64) -> u64 {
@@ -352,9 +344,7 @@ impl Workers {
             .max();
         // Others may have yet to find this leader.
         let after = after.or((now < self.settled_at()).then_some(0));
-        after
-            .filter(|_| self.can_hand_over(now))
-            .map_or(0, |after| after.max(now_s))
+        after.map_or(0, |after| after.max(now_s))
     }
 
     /// As [`Workers::topology`], with only the workers of some nodes.

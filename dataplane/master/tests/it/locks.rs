@@ -318,6 +318,7 @@ async fn the_next_holder_waits_for_dirty_files_from_before_the_expiry() {
     });
     let request = v1::RegisterRequest {
         worker,
+        level: forebay_types::Level::HIGHEST.0,
         ..v1::RegisterRequest::default()
     };
     registry.register(request).await.unwrap();
@@ -368,7 +369,6 @@ fn dialer(authority: &Authority, principal: Principal) -> Dialer {
         chain,
         key,
         authorities: authority.certificate().to_owned(),
-        clear_text: false,
     };
     let identity = Identity::default();
     identity.show(&certificate).unwrap();

@@ -2,8 +2,12 @@
 
 use crate::fixture::{Cluster, PATIENCE};
 use forebay_client::{Master, TopologyCache};
-use forebay_proto::v1::{self, registry_client::RegistryClient};
+use forebay_proto::{
+    convert::code_of,
+    v1::{self, registry_client::RegistryClient},
+};
 use forebay_rpc::Dialer;
+use forebay_types::{Code, Level};
 use std::time::{Duration, Instant};
 use tonic::transport::Channel;
 
@@ -18,6 +22,7 @@ async fn register(registry: &mut Registry, id: u64) {
             joined_s: 0,
             zone: None,
         }),
+        level: Level::HIGHEST.0,
         ..v1::RegisterRequest::default()
     };
     registry.register(request).await.unwrap();
@@ -78,5 +83,25 @@ async fn topologies_are_told_by_what_changed_also_after_a_change_of_the_leader()
     let topology = client.refresh().await.unwrap();
     assert_eq!(topology.workers.len(), 50);
     assert!(topology.workers.iter().all(|worker| worker.id.0 >= 2));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn workers_and_fuse_hosts_below_the_floor_are_refused_with_the_remedy() {
+    let cluster = Cluster::start(Vec::new()).await;
+    let level = Level::FLOOR.0 - 1;
+    let worker = v1::RegisterRequest {
+        level,
+        ..v1::RegisterRequest::default()
+    };
+    let host = v1::WatchRequest { session: 1, level };
+    for refusal in [
+        cluster.registry().register(worker).await.unwrap_err(),
+        cluster.metadata().watch(host).await.unwrap_err(),
+    ] {
+        assert_eq!(code_of(&refusal), Code::UpgradePending);
+        let remedy = "upgrade all processes to 0.5 first, or stop them all";
+        assert!(refusal.message().contains(remedy), "{refusal}");
+    }
     cluster.stop().await;
 }

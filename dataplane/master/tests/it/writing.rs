@@ -281,7 +281,6 @@ async fn one_of_a_mkdir_and_two_renames_gets_a_name() {
 async fn a_stream_reaches_the_index_of_catching_up_and_flags_own_changes() {
     let (cluster, _store) = writable().await;
     let (own, other) = (session(&cluster).await, session(&cluster).await);
-    assert_eq!(own.first_level(), Level::HIGHEST);
     let w = Ino(cluster.resolve("/w").await.unwrap().ino);
     let request = v1::WatchRequest {
         session: own.id().0,

@@ -96,7 +96,7 @@ pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
                 scratch::admit(txn, (dir, name), &row, replaces.as_ref())?;
             }
             let before = txn.known_inode(dir)?;
-            let is_late = txn.state.level >= Level::V0_4
+            let is_late = txn.state.level >= Level::DESCRIBED
                 && !owner.is_scratch()
                 && before
                     .extension

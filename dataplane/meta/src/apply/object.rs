@@ -11,7 +11,7 @@ use crate::{
 use forebay_types::{Fingerprint, Ino, Level, Name, object::Packed};
 
 fn with_object(txn: &Txn, row: InodeRow, change: impl FnOnce(&mut Object)) -> InodeRow {
-    if txn.state.level < Level::V0_4 || row.as_file().is_none() || is_scratch(txn, &row) {
+    if txn.state.level < Level::DESCRIBED || row.as_file().is_none() || is_scratch(txn, &row) {
         return row;
     }
     row.with_extension(|extension| change(&mut extension.object))

@@ -3,8 +3,8 @@
 use crate::support::{CACHE, World, file, mount_of, name, rows, spec};
 use forebay_meta::{Command, LockChange, LockCommand, LockPlan, LockTable, Meta, Reply};
 use forebay_types::{
-    Access, Code, Details, Fingerprint, Ino, Level, Lock, LockFamily, LockKind, LockRange,
-    LockSessionId, LockedFile, MountSpec, Op,
+    Access, Code, Details, Fingerprint, Ino, Lock, LockFamily, LockKind, LockRange, LockSessionId,
+    LockedFile, MountSpec, Op,
 };
 
 const ACCESS: Access = Access {
@@ -154,7 +154,6 @@ fn a_conflict_changes_nothing_and_a_closed_session_leaves_no_row() {
     assert_eq!(set(&mut world, 2, elsewhere), None, "another mount");
     for session in [1, 2].map(LockSessionId) {
         let close = Command::Lock(LockCommand::Close { session });
-        assert_eq!(close.level(), Level::V0_3);
         world.apply(close);
     }
     assert_eq!(rows(&*world.kv).len(), before);

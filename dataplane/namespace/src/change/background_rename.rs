@@ -5,7 +5,7 @@ use super::run::Runner;
 use crate::{
     error::{Error, Result, blocking},
     mounts::Mounts,
-    ports::{Journal, Levels},
+    ports::Journal,
     sync::Sync,
     tree::DIR_BATCH,
 };
@@ -30,7 +30,6 @@ pub(crate) struct Renamer {
     pub(crate) mounts: Arc<Mounts>,
     pub(crate) sync: Sync,
     pub(crate) journal: Arc<dyn Journal>,
-    pub(crate) levels: Arc<dyn Levels>,
     pub(super) runner: Arc<Runner>,
     /// Notified when a rename has begun.
     pub(crate) begun: Arc<Notify>,

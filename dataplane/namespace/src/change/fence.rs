@@ -10,7 +10,7 @@ use bytes::Bytes;
 use forebay_concurrency::Locks;
 use forebay_meta::{Command, Meta, Reply};
 use forebay_service::Shutdown;
-use forebay_types::{Level, MountId, RequestId};
+use forebay_types::{MountId, RequestId};
 use forebay_ufs::UnderStore;
 use parking_lot::Mutex;
 use std::{
@@ -267,13 +267,9 @@ fn command((mount, key): (MountId, Bytes), is_pending: bool) -> Command {
 }
 
 impl Scope {
-    /// Makes later leaders continue it. At the feature level of version 0.2, they know only of changes that clients repeat.
+    /// Makes later leaders continue it.
     pub(super) async fn recorded(mut self) -> Result<Scope> {
-        if let Some(open) = self
-            .open
-            .as_mut()
-            .filter(|open| open.record.is_none() && self.fence.meta.level() >= Level::V0_3)
-        {
+        if let Some(open) = self.open.as_mut().filter(|open| open.record.is_none()) {
             open.record = Some(self.fence.records.of(open.key.clone()).read_owned().await);
             self.fence
                 .journal

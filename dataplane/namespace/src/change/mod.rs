@@ -55,10 +55,8 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_concurrency::Locks;
-use forebay_meta::{Command, DirState, Meta, Moved, Reply};
-use forebay_types::{
-    Code, FileKind, FileRef, Fingerprint, Ino, Level, MountId, Name, Op, SessionId,
-};
+use forebay_meta::{Command, DirState, Meta, Reply};
+use forebay_types::{Code, FileKind, FileRef, Fingerprint, Ino, MountId, Name, Op, SessionId};
 use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
 use std::sync::Arc;
 
@@ -96,7 +94,6 @@ impl WriteThrough {
             mounts: mounts.clone(),
             sync: sync.clone(),
             journal: journal.clone(),
-            levels: start.levels.clone(),
             runner: runner.clone(),
             begun: Arc::default(),
             turns: Arc::default(),
@@ -182,7 +179,7 @@ impl WriteThrough {
             Some(mount) if mount.spec.is_scratch() => None,
             _ => self.change_store(&op).await?,
         };
-        let command = self.command(op, change.as_ref());
+        let command = Self::command(op, change.as_ref());
         self.journal.propose(command).await
     }
 
@@ -238,25 +235,13 @@ impl WriteThrough {
     }
 
     /// What makes the tree follow the under store. Without a change, the journal gives the reason for the refusal.
-    fn command(&self, op: Op, change: Option<&Change>) -> Command {
-        let moved = match change {
-            None | Some(Change::Postponed) => return Command::Op(op),
-            Some(Change::Copied(publish)) => return Command::Op(Op::clone(publish)),
-            Some(Change::Made) => None,
-            Some(Change::Renamed(rename, _)) if self.keeps_inodes() => {
-                return Command::Renamed(rename.clone());
-            }
-            Some(Change::Renamed(rename, _)) => match &rename.moved {
-                Moved::File(content) => Some((rename.ino, content.clone())),
-                Moved::Directory(_) => None,
-            },
-        };
-        Command::Made { op, moved }
-    }
-
-    /// A FUSE host of version 0.2 cannot write a file again that it has closed and renamed, unless that has a new inode.
-    fn keeps_inodes(&self) -> bool {
-        self.meta.level() >= Level::V0_3 && self.renamer.levels.hosts_know(Level::V0_3)
+    fn command(op: Op, change: Option<&Change>) -> Command {
+        match change {
+            None | Some(Change::Postponed) => Command::Op(op),
+            Some(Change::Copied(publish)) => Command::Op(Op::clone(publish)),
+            Some(Change::Made) => Command::Made { op, moved: None },
+            Some(Change::Renamed(rename, _)) => Command::Renamed(rename.clone()),
+        }
     }
 
     /// The directory with the name `from`, if the tree lets it be renamed.

@@ -8,7 +8,7 @@ use crate::{
 };
 use forebay_meta::{Command, Reply};
 use forebay_types::{
-    Access, Attr, Code, Details, Fingerprint, Ino, Level, MountId, Name, Op, Xattrs, object::Packed,
+    Access, Attr, Code, Details, Fingerprint, Ino, MountId, Name, Op, Xattrs, object::Packed,
 };
 
 /// The names that a conflict copy may have lost. In a table directory, it has got a `_` in front.
@@ -142,7 +142,6 @@ impl WriteThrough {
             self.sync.compare_name(*parent, name).await?;
             return Ok(Reply::Done);
         }
-        let headers = headers.filter(|_| self.meta.level() >= Level::V0_4);
         let describe = headers.map(|headers| Command::Describe {
             place: (*parent, name.clone()),
             version: Box::new((content.clone(), *mtime_ns)),

@@ -80,7 +80,7 @@ impl WriteThrough {
             (Op::Remove { parent, name }, Some(_)) => Some((*parent, name.clone())),
             _ => None,
         };
-        let command = self.command(op, made.as_ref());
+        let command = Self::command(op, made.as_ref());
         let mut reply = self.commit(request, command).await;
         if let Some((parent, name)) = removed {
             reply = self.settle_removal((parent, &name), reply).await;

@@ -6,7 +6,7 @@ use crate::{
     paths::prefix_in,
 };
 use forebay_meta::{BackgroundRename, Command, Meta, RenameStep, Reply};
-use forebay_types::{Code, Ino, Level, Op, RequestId};
+use forebay_types::{Code, Ino, Op, RequestId};
 use forebay_ufs::{Depth, Object};
 use futures::TryStreamExt as _;
 
@@ -45,11 +45,6 @@ pub(super) fn undone_by(meta: &Meta, op: &Op) -> Result<Option<Ino>> {
 impl Renamer {
     /// Deletes the copies, and moves the directory back. After a failure, the rename goes on.
     pub(crate) async fn undo(&self, dir: Ino, request: Option<RequestId>) -> Result<Reply> {
-        // Programs such as `mv` would not understand the code.
-        let raised = self.levels.raise(Level::V0_3).await;
-        raised.map_err(|error| {
-            Error::new(Code::Busy, format!("cannot undo the rename yet: {error}"))
-        })?;
         let _turn = self.turns.take(dir).await;
         let Some(rename) = self.rename_of(dir).filter(|rename| !rename.is_switched) else {
             return Err(Error::new(

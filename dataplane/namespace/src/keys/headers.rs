@@ -12,7 +12,7 @@ use forebay_client::object;
 use forebay_meta::Command;
 use forebay_proto::v1::KeyDescription;
 use forebay_types::{
-    Code, FileRef, Ino, Level, Op, SyncPolicy, Xattrs,
+    Code, FileRef, Ino, Op, SyncPolicy, Xattrs,
     object::{Headers, Packed, TAGGING, is_content, is_of_bytes},
 };
 use forebay_ufs::{Description, Detail, Property};
@@ -72,7 +72,7 @@ impl KeyChanges {
             }
         }
         let mut own = self.own_headers(ino)?;
-        // A mount of version 0.3 passes checksums on to the next content.
+        // Stored attributes may have the checksums of an earlier content.
         own.retain(|name, _| is_content(name) && !(stored.is_some() && is_of_bytes(name)));
         let mut headers = stored.unwrap_or_default();
         headers.extend(own);
@@ -117,16 +117,14 @@ impl KeyChanges {
                 return if stays { Ok(None) } else { Err(replaced()) };
             }
         };
-        if meta.level() >= Level::V0_4 {
-            let version = Box::new((file.fingerprint.clone(), attr.mtime_ns));
-            let described = Command::Describe {
-                place,
-                version,
-                headers: Packed::new(&headers),
-            };
-            if let Err(error) = self.journal.propose(described).await {
-                tracing::debug!(%error, "the store will be asked for the headers again");
-            }
+        let version = Box::new((file.fingerprint.clone(), attr.mtime_ns));
+        let described = Command::Describe {
+            place,
+            version,
+            headers: Packed::new(&headers),
+        };
+        if let Err(error) = self.journal.propose(described).await {
+            tracing::debug!(%error, "the store will be asked for the headers again");
         }
         Ok(Some(headers))
     }

@@ -13,7 +13,7 @@ use forebay_namespace::{
     change::{Intent, Origin},
     error::{Error, Result},
     mounts::{Mounts, OpenUnderStore},
-    ports::{Clock, Journal, Levels, Observer},
+    ports::{Clock, Journal, Observer},
     start::Start,
     term::Term,
 };
@@ -129,17 +129,6 @@ impl Journal for Ports {
     fn announce(&self, _: LeasedDirectory) {}
 }
 
-#[async_trait]
-impl Levels for Ports {
-    async fn raise(&self, _: Level) -> Result<()> {
-        Ok(())
-    }
-
-    fn hosts_know(&self, _: Level) -> bool {
-        true
-    }
-}
-
 pub(crate) struct Cluster {
     state: RefCell<Arc<State>>,
     leader: RefCell<Option<(Rc<Term>, Arc<Ports>)>>,
@@ -230,7 +219,6 @@ impl Cluster {
             meta: self.meta(),
             mounts: Arc::new(Mounts::new(self.meta(), self.open.clone())),
             journal: ports.clone(),
-            levels: ports.clone(),
             workers: self.fleet.clone(),
             metrics: Arc::default(),
             has_predecessor: former.is_some(),

@@ -20,8 +20,6 @@ pub struct StoreOption {
     /// The feature level that a cluster needs for it.
     pub level: Level,
     pub(super) stores: Stores,
-    /// The scheme of a store that has got it later, and the level that it needs there.
-    pub(super) later: Option<(&'static str, Level)>,
     /// Whether it may differ between the two stores of a mount.
     pub(super) is_of_each_store: bool,
 }
@@ -86,9 +84,8 @@ impl StoreOption {
             help,
             selects_service: false,
             datasets: true,
-            level: Level::BASE,
+            level: Level::FLOOR,
             stores: Stores::Except(&[]),
-            later: None,
             is_of_each_store: false,
         }
     }
@@ -121,13 +118,6 @@ impl StoreOption {
         StoreOption { stores, ..self }
     }
 
-    pub(super) const fn later_in(self, scheme: &'static str, level: Level) -> StoreOption {
-        StoreOption {
-            later: Some((scheme, level)),
-            ..self
-        }
-    }
-
     pub(super) const fn of_each_store(self) -> StoreOption {
         StoreOption {
             is_of_each_store: true,
@@ -141,7 +131,6 @@ impl StoreOption {
             Stores::Only(schemes) => schemes.contains(&scheme),
             Stores::Except(schemes) => !schemes.contains(&scheme),
         };
-        let later = self.later.filter(|(of, _)| *of == scheme);
-        has_it.then(|| self.since(later.map_or(self.level, |(_, level)| level)))
+        has_it.then_some(self)
     }
 }

@@ -7,7 +7,6 @@ mod declaration;
 
 pub use declaration::{DefaultValue, StoreOption, ValueType};
 
-use crate::Level;
 use DefaultValue::{Described, Value};
 use ValueType::{Boolean, Events, Form, Mode, Number, OneOf, Quotas, Text};
 use declaration::Stores::{self, Except, Only};
@@ -34,28 +33,28 @@ macro_rules! mount_options {
 mount_options! {
     WRITE = "write", OneOf(&[WRITE_OFF, WRITE_THROUGH, WRITE_BACK]), Value(WRITE_OFF),
         "Lets programs change files. `through`: the store has a file when `close` returns; `back`: soon after",
-        of(CHANGING), of_each_store(), not_in_datasets(), later_in("hdfs", Level::V0_3);
+        of(CHANGING), of_each_store(), not_in_datasets();
     COPIES = "copies", Number(1, 3), Described("2; in `forebay local` 1"),
         "With `write=back`, the number of workers that have a file when `close` returns",
-        of(CHANGING), not_in_datasets(), later_in("hdfs", Level::V0_3);
+        of(CHANGING), not_in_datasets();
     LOCKS = "locks", OneOf(&[LOCKS_LOCAL, LOCKS_CLUSTER]), Value(LOCKS_LOCAL),
         "Where `flock` and `fcntl` locks count: on their node, or on all nodes. `cluster` needs `write`, and a store that enforces conditional uploads",
-        of(CHANGING), not_in_datasets(), since(Level::V0_3);
+        of(CHANGING), not_in_datasets();
     LIVE = "live", Form("at most 16 globs such as `logs/**;**/*.log`"), Described("no file"),
         "Files that are uploaded every 15 s while they change, open or not, and whose appends readers on other nodes follow",
-        of(CHANGING), not_in_datasets(), since(Level::V0_4);
+        of(CHANGING), not_in_datasets();
     LINKS = "links", OneOf(&["off", LINKS_COPY]), Described("`copy` in table directories, else `off`"),
         "With `copy`, `link` copies a file in the store, and fails if the new name exists",
-        of(CHANGING), since(Level::V0_4);
+        of(CHANGING);
     READERS = "readers", OneOf(&["current", READERS_SNAPSHOT]), Value("current"),
         "With `snapshot`, a reader in a writable mount keeps the version that it has opened, and reads at the speed of the disk. Not with `locks=cluster`",
-        of(CHANGING), not_in_datasets(), since(Level::V0_4);
+        of(CHANGING), not_in_datasets();
     SYMLINKS = "symlinks", OneOf(&["files", SYMLINKS_SHOW]), Value("files"),
         "With `show`, read-only mounts list a symbolic link as `NAME` instead of the file `NAME.rclonelink`",
-        of(CHANGING), since(Level::V0_4);
+        of(CHANGING);
     QUOTA = "quota", Quotas, Described("no limit"),
         "Maximum total size of the files in the mount, or in directories of it; further writes fail with `EDQUOT`",
-        of(CHANGING), not_in_datasets(), later_in("hdfs", Level::V0_3);
+        of(CHANGING), not_in_datasets();
 
     FILE_MODE = "file_mode", Mode, Value("0644"),
         "Permissions of all files; `0755` lets programs be started";
@@ -77,61 +76,61 @@ mount_options! {
         of(Only(&["s3", "gs", "az"])), of_each_store();
     COMMIT = "commit", Text, Described("set by the masters"),
         "The commit that the revision had when it was mounted; to choose one, name it in the URI",
-        of(Only(&["hf"])), of_each_store(), not_in_datasets(), since(Level::V0_4);
+        of(Only(&["hf"])), of_each_store(), not_in_datasets();
 
     SYNC_REQUESTS = "sync_requests", Number(1, 1_000_000), Described("no limit"),
         "Requests per minute with which `sync: auto` compares unchanged directories; changes in those then show up after up to an hour",
-        of(Except(&["hf", "file", "pvc"])), since(Level::V0_4);
+        of(Except(&["hf", "file", "pvc"]));
     STRICT = "strict", OneOf(&[STRICT_AUTO, STRICT_ON, STRICT_OFF]), Value(STRICT_AUTO),
         "Where listings, missing names and markers are those of the store: `auto` at gateways and in table directories, `on` everywhere",
-        of(CHANGING), not_in_datasets(), since(Level::V0_5);
+        of(CHANGING), not_in_datasets();
     MARKERS = "markers", Form("at most 16 globs such as `**/CURRENT;models/*/latest.json`"), Described("no further file"),
         "Files that are revalidated at each open, in any directory",
-        of(CHANGING), not_in_datasets(), since(Level::V0_5);
+        of(CHANGING), not_in_datasets();
     FROZEN = "frozen", Text, Described("not frozen"),
         "Lists a read-only mount once, and keeps those names and versions until this name changes",
-        not_in_datasets(), since(Level::V0_4);
+        not_in_datasets();
     EVENTS = "events", Events, Described("none"),
         "Source of notifications about changes in the store; while it is healthy, `sync=auto` means one hour",
-        of(CHANGING), selects_service(), not_in_datasets(), since(Level::V0_3);
+        of(CHANGING), selects_service(), not_in_datasets();
 
     SECONDARY = "secondary", Form("URI"), Described("none"),
         "A second store, whose objects show where this one has none; `secondary.KEY` sets its options",
-        of(CHANGING), selects_service(), not_in_datasets(), since(Level::V0_3);
+        of(CHANGING), selects_service(), not_in_datasets();
     MOVE_TO = "move_to", OneOf(&["primary", "secondary"]), Described("nothing is moved"),
         "The store to which files are moved; needs `secondary` and `write`",
-        of(CHANGING), not_in_datasets(), since(Level::V0_3);
+        of(CHANGING), not_in_datasets();
     MOVE_OLDER_THAN = "move_older_than", TIME, Described("any age"),
         "Moves only objects that were stored at least this long ago",
-        of(CHANGING), not_in_datasets(), since(Level::V0_3);
+        of(CHANGING), not_in_datasets();
     MOVE_INCLUDE = "move_include", Form("globs such as `logs/**;*.csv`"), Described("all files"),
         "Moves only files whose path in the mount matches",
-        of(CHANGING), not_in_datasets(), since(Level::V0_3);
+        of(CHANGING), not_in_datasets();
     MOVE_BANDWIDTH = "move_bandwidth", Form("size such as `200MiB`"), Described("no limit"),
         "Maximum number of bytes that all workers together move per second",
-        of(CHANGING), not_in_datasets(), since(Level::V0_3);
+        of(CHANGING), not_in_datasets();
     MOVE_DELETE_SOURCE_AFTER = "move_delete_source_after", TIME, Described("never"),
         "Deletes the source this long after its copy was read back",
-        of(CHANGING), not_in_datasets(), since(Level::V0_3);
+        of(CHANGING), not_in_datasets();
 
     CACHE_QUOTA = "cache_quota", Form("size such as `200GiB`"), Described("no limit"),
         "Maximum size of the cached data on each worker; beyond it, the mount's own files are evicted",
-        not_in_datasets(), since(Level::V0_3);
+        not_in_datasets();
     CACHE_MIN_REPLICAS = "cache_min_replicas", Form("1 to 64"), Described("1"),
         "Number of workers to which every cached file is copied",
-        not_in_datasets(), since(Level::V0_3);
+        not_in_datasets();
     CACHE_MAX_REPLICAS = "cache_max_replicas", Form("1 to 64"), Described("as many as use it often"),
         "Number of workers that keep a file; copies on others are evicted first",
-        not_in_datasets(), since(Level::V0_3);
+        not_in_datasets();
     CACHE_MEDIA = "cache_media", Form("`MEM`, `SSD`, `HDD`, or several with commas"), Described("all"),
         "Media of the tiers that may hold files and drafts",
-        not_in_datasets(), since(Level::V0_3);
+        not_in_datasets();
     CACHE_RULES = "cache_rules", Form("rules such as `tmp/**:admit=false;**:ttl=7d`"), Described("none"),
         "Admission, priority, prefetching and TTL by path and size; the first match applies",
-        not_in_datasets(), since(Level::V0_3);
+        not_in_datasets();
     CACHE_ROOT = "cache_root", Form("path in the cluster's tree"), Described("the path of the mount"),
         "Directory to which `cache_rules` are relative; mounts with the same one share `cache_quota`",
-        not_in_datasets(), since(Level::V0_3);
+        not_in_datasets();
 }
 
 /// What the names of the options and credentials of a secondary store start with.

@@ -111,19 +111,6 @@ impl Draft {
             .map_err(|error| failed("read", &error))
     }
 
-    /// Whether its content begins with all the bytes of a published file.
-    pub(super) async fn starts_with(&self, ino: Ino) -> Result<bool> {
-        let published = self.context.vfs.open_file(ino, true).await?;
-        for offset in (0..published.size()).step_by(PIECE as usize) {
-            let range = offset..published.size().min(offset + PIECE);
-            let own = self.read(range.clone()).await?;
-            if *own != *published.read_patiently(range).await? {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
     fn unfetched(&self) -> Option<(Ino, Arc<OnceCell<OpenFile>>)> {
         let state = self.state.lock();
         let is_unfetched = state.progress.custody == Custody::Unfetched;
@@ -240,8 +227,7 @@ impl Changing<'_> {
     pub(crate) async fn resize(self, size: u64) -> Result<()> {
         let must_stay = {
             let state = self.state.lock();
-            let is_needed = state.dirty.is_some() || !state.progress.is_writable();
-            is_needed && state.progress.custody != Custody::Shared
+            state.dirty.is_some() || !state.progress.is_writable()
         };
         if size == 0 && must_stay {
             return self.empty().await;
@@ -406,11 +392,8 @@ impl Turn<'_> {
     pub(crate) async fn refresh(&self, record: DraftRecord, discard: bool) -> bool {
         let _rest = self.rest().await;
         let mut state = self.edit();
-        let (is_changed, is_shared) = (
-            state.progress.is_changed(),
-            state.progress.custody == Custody::Shared,
-        );
-        if (is_changed && !discard) || state.dirty.is_some() || is_shared {
+        let is_changed = state.progress.is_changed();
+        if (is_changed && !discard) || state.dirty.is_some() {
             return false;
         }
         let ino = record.attr.ino;

@@ -83,10 +83,6 @@ impl Context {
         let claim = Claim(Some((self.clone(), place.clone())));
         match locks.session.claim(place.0, &place.1).await {
             Ok(()) => Ok(Some(claim)),
-            Err(error) if error.code == Code::Unsupported => {
-                claim.keep();
-                Ok(None)
-            }
             Err(error) => {
                 if error.code == Code::AlreadyExists {
                     claim.keep();

@@ -4,7 +4,7 @@ use super::{
     disk::{failed, now_ns},
     file::{DirtyCopy, Draft},
     guard::Changing,
-    progress::{Custody, Event, Save, Stage},
+    progress::{Event, Save, Stage},
 };
 use forebay_client::{Changes, DraftRecord, Error, Keep, Result};
 use forebay_types::ContentId;
@@ -100,7 +100,7 @@ impl Changing<'_> {
             if !state.is_changed() {
                 return true;
             }
-            if state.record.is_scratch() || state.progress.custody == Custody::Shared {
+            if state.record.is_scratch() {
                 return false;
             }
             let (file, revision) = match &state.dirty {
@@ -148,7 +148,6 @@ impl Changing<'_> {
             record: record.clone(),
             is_durable,
             is_modified: unmodified.is_none(),
-            is_clean: false,
         };
         let id = match self.send_to_worker(&file, keep).await {
             Ok(Some(id)) => id,
@@ -218,9 +217,6 @@ impl Changing<'_> {
     /// Ends the dirty copy if it is published, or nobody wants it.
     pub(super) async fn end_dirty(self) {
         let _alone = self.reporting.lock().await;
-        if self.renew_shared().await {
-            return;
-        }
         let done = {
             let state = &mut *self.edit();
             let progress = &state.progress;

@@ -5,7 +5,6 @@ mod attributes;
 mod batch;
 mod changes;
 mod commit;
-pub(crate) mod compat;
 mod content;
 mod context;
 mod directory_times;

@@ -45,20 +45,6 @@ impl Draft {
         Ok(is_current.then(|| DraftRecord::new(file, attr, own.xattrs, None)))
     }
 
-    /// Whether a file with another inode and fingerprint is a copy of the draft's base, as the renames of version 0.2 make
-    /// them. Only its bytes can tell. In doubt it is not, which costs a conflict copy and loses nothing.
-    async fn is_copied_in(&self, found: &Attr) -> bool {
-        let base = self.record().stored;
-        if base.map_or(self.attr().size, |base| base.size) != found.size {
-            return false;
-        }
-        let compared = Box::pin(self.starts_with(found.ino)).await;
-        compared.unwrap_or_else(|error| {
-            tracing::debug!(%error, "cannot compare an open file with what has its new name");
-            false
-        })
-    }
-
     /// Whether its directory is known to have other keys by now. A stray goes by its key, not by its directory.
     pub(super) async fn has_moved(&self) -> bool {
         let vfs = &self.context.vfs;
@@ -224,7 +210,7 @@ impl Turn<'_> {
         let (namespace, ino) = (self.context.vfs.namespace(), found.ino);
         namespace.distrust(ino);
         let file = namespace.file_ref(ino, true).await?;
-        if !is_base_of(&self.record(), &found, &file) && !self.is_copied_in(&found).await {
+        if !is_base_of(&self.record(), &found, &file) {
             self.set_key(place, file.key).await;
             return Ok(());
         }

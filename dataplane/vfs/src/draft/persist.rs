@@ -141,7 +141,7 @@ impl Draft {
             return times.published(dir, None);
         }
         if let mtime_ns @ Some(_) = times.to_restore(dir)
-// Masters keep it by themselves, unless they are of version 0.3, or have found the upload first.
+// Masters keep it by themselves, unless they have found the upload first.
 && namespace.attr(dir).await.ok().map(|dir| dir.value.mtime_ns) != mtime_ns
         {
             let set = SetAttr {
@@ -202,11 +202,7 @@ impl Changing<'_> {
     /// The same for a dirty file whose turn it is. While it is open, it is persisted as it was last saved, with the changes
     /// in place since.
     pub(crate) async fn persist_dirty(self) -> Result<()> {
-        let is_shared = self.state.lock().progress.custody == Custody::Shared;
-        if is_shared {
-            self.expect_unseen_writes();
-            self.persist().await
-        } else if self.writers() == 0 {
+        if self.writers() == 0 {
             self.persist_unless(|draft| draft.writers() > 0).await
         } else {
             self.turn().await.persist_open().await
@@ -266,7 +262,7 @@ impl Changing<'_> {
 impl Turn<'_> {
     /// Writers wait for the under store.
     async fn persist_whole(&self, is_left: fn(&Draft) -> bool) -> Result<()> {
-        let (_rest, mut file, progress) = loop {
+        let (_rest, file, progress) = loop {
             let (rest, file) = self.rest().await;
             let state = self.state.lock();
             // Otherwise it has just been emptied, and programs may be writing.
@@ -276,9 +272,6 @@ impl Turn<'_> {
         };
         if is_left(self) {
             return Ok(());
-        }
-        if progress.custody == Custody::Shared && self.is_changed() {
-            file = self.copy_of(&file).await?;
         }
         if file.metadata().is_ok_and(|file| file.len() == 0) {
             Box::pin(self.persist_earlier(&file)).await?;

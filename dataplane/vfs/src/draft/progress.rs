@@ -30,8 +30,6 @@ pub(super) enum Custody {
     Own,
     /// The cache, so the next change copies it.
     Frozen,
-    /// The kernel writes to it, as version 0.2 has arranged. It is never replaced, and only copies are uploaded.
-    Shared,
 }
 
 /// What a draft is to its name.
@@ -213,11 +211,11 @@ impl Progress {
                 self.published = self.published.max(revision);
             }
             Event::Froze if self.custody == Custody::Own => self.custody = Custody::Frozen,
-            Event::Replaced if self.custody != Custody::Shared => self.custody = Custody::Own,
-            Event::Outdated if self.custody != Custody::Shared && !self.is_changed() => {
+            Event::Replaced => self.custody = Custody::Own,
+            Event::Outdated if !self.is_changed() => {
                 self.custody = Custody::Unfetched;
             }
-            Event::Discarded if self.custody != Custody::Shared => {
+            Event::Discarded => {
                 (self.stage, self.custody) = (Stage::Published, Custody::Unfetched);
                 self.published = self.latest;
             }
@@ -263,7 +261,7 @@ impl Progress {
 
     /// Whether the local file may be changed in place.
     pub(super) fn is_writable(&self) -> bool {
-        matches!(self.custody, Custody::Own | Custody::Shared)
+        self.custody == Custody::Own
     }
 }
 
@@ -310,7 +308,7 @@ mod tests {
 
     #[test]
     fn custody_changes_only_where_no_bytes_are_lost() {
-        let table: [(Custody, &[Event], Custody); 9] = [
+        let table: [(Custody, &[Event], Custody); 8] = [
             (Unfetched, &[Replaced], Own),
             (Unfetched, &[Froze], Unfetched),
             (Own, &[Froze], Frozen),
@@ -319,7 +317,6 @@ mod tests {
             (Own, &[Wrote, Outdated], Own),
             (Own, &[Wrote, Discarded], Unfetched),
             (Frozen, &[Outdated], Unfetched),
-            (Shared, &[Froze, Replaced, Outdated, Discarded], Shared),
         ];
         for (before, events, custody) in table {
             assert_eq!(after(before, events).custody, custody, "{events:?}");

@@ -79,7 +79,7 @@ impl Turn<'_> {
         revision: Revision,
     ) -> Result<Ino> {
         if self.is_safe() && self.state.lock().has(&written) {
-            // Only version 0.2 left scratch files dirty, and a program that has outlived its mount may still write to them.
+            // A program that has outlived its mount may still write to a scratch file that was recovered as dirty.
             written = self.copy_of(&written).await?;
         }
         {

@@ -12,7 +12,6 @@ use std::{fs::File, sync::Arc};
 
 /// What another process needs to continue with a draft.
 #[derive(Clone, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Snapshot {
     pub record: DraftRecord,
     /// `None`: it equals the published version, and has no local file.
@@ -22,8 +21,6 @@ pub struct Snapshot {
     pub is_changed: bool,
     /// Its name is claimed at the masters.
     pub is_claimed: bool,
-    /// The kernel writes to the content by itself.
-    pub is_shared: bool,
     /// Another writer has taken its name.
     pub is_superseded: bool,
 }
@@ -46,7 +43,6 @@ impl Snapshot {
             dirty: None,
             is_changed: false,
             is_claimed: false,
-            is_shared: false,
             is_superseded: false,
         }
     }
@@ -60,10 +56,9 @@ impl Draft {
         snapshot: Snapshot,
     ) -> std::io::Result<Draft> {
         let Snapshot { record, dirty, .. } = snapshot;
-        let custody = match (&snapshot.content, snapshot.is_shared, record.adopted) {
-            (None, ..) => Custody::Unfetched,
-            (_, true, _) => Custody::Shared,
-            (_, _, true) => Custody::Frozen,
+        let custody = match (&snapshot.content, record.adopted) {
+            (None, _) => Custody::Unfetched,
+            (_, true) => Custody::Frozen,
             _ => Custody::Own,
         };
         let progress = if snapshot.is_changed || dirty.is_some() {
@@ -110,7 +105,6 @@ impl Draft {
             }),
             is_changed: state.progress.is_changed(),
             is_claimed: state.is_claimed,
-            is_shared: custody == Custody::Shared,
             is_superseded: state.progress.tie == Tie::Superseded,
         }
     }

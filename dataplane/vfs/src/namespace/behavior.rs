@@ -3,7 +3,7 @@
 use super::Namespace;
 use forebay_client::Result;
 use forebay_proto::v1::{BehaviorRequest, BehaviorResponse};
-use forebay_types::{Code, Ino};
+use forebay_types::Ino;
 use quick_cache::sync::Cache;
 use std::time::{Duration, Instant};
 
@@ -41,14 +41,7 @@ impl Namespace {
             () = view.reachability.lost() => return Ok(known.unzip().1.unwrap_or_default()),
             answer = Box::pin(view.master.retrying("options", ask)) => answer,
         };
-        let answer = match answer {
-            // Masters before version 0.4.
-            Err(error) if error.code == Code::Unsupported => BehaviorResponse {
-                limits_retries: true,
-                ..BehaviorResponse::default()
-            },
-            answer => answer?.into_inner(),
-        };
+        let answer = answer?.into_inner();
         view.behaviors.0.insert(ino, (Instant::now(), answer));
         Ok(answer)
     }

@@ -51,13 +51,9 @@ impl Parts {
             && self.names.len() >= MIN_SPILLED
             && let Some(head) = &self.head
         {
-            // Older masters do not say whether names may reach a disk.
             self.spill = Some(
                 view.spills
-                    .create(
-                        MountId(head.mount),
-                        head.settings != 0 && !head.is_in_memory,
-                    )
+                    .create(MountId(head.mount), !head.is_in_memory)
                     .await,
             );
         }

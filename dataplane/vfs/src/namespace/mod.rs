@@ -39,7 +39,7 @@ use forebay_proto::{
     attr::xattrs_from_wire,
     v1::{self, following_request::Scope},
 };
-use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Level, Name, Tag, Xattrs};
+use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Name, Tag, Xattrs};
 use std::{
     future::pending,
     hash::RandomState,
@@ -125,7 +125,6 @@ impl Namespace {
         let mut namespace = Namespace::new(master.patient(), cache_bytes);
         namespace.session = Some(session.patient());
         let view = namespace.view.clone();
-        view.progress.raise_level(session.first_level());
         view.cache.watched();
         tokio::spawn(async move {
             tokio::select! {
@@ -182,11 +181,6 @@ impl Namespace {
         &self.view.master
     }
 
-    /// The present feature level of the cluster. [`Level::BASE`] with masters of version 0.2, and without a session.
-    pub fn level(&self) -> Level {
-        self.view.progress.level()
-    }
-
     /// Whether an inode is from before the masters last lost their state.
     pub(crate) fn may_be_lost(&self, ino: Ino) -> bool {
         ino < self.lost_below()
@@ -219,23 +213,14 @@ impl Namespace {
             let (calls, session) = (master.calls(), session.id().0);
             async move { calls.catch_up(v1::CatchUpRequest { session }).await }
         };
-        let answer = match master.retrying("catch up", ask).await {
-            Err(error) if error.code == Code::Unsupported => None,
-            answer => Some(answer?),
-        };
+        let answer = master.retrying("catch up", ask).await?;
         // Until the stream is open again, the last known answers would serve.
         let reopened = timeout(Watch::SILENCE, view.reachability.changed(true)).await;
         if reopened.is_err() {
             let text = format!("catch up at {}: cannot watch changes", master.address());
             return Err(Error::new(Code::Unavailable, text));
         }
-        match answer {
-            Some(answer) => {
-                view.progress.raise_level(Level(answer.level));
-                view.reach(answer.index).await;
-            }
-            None => view.distrust_all(),
-        }
+        view.reach(answer.index).await;
         Ok(())
     }
 

@@ -1,8 +1,8 @@
-//! How far the `Watch` stream has reported the journal, and the feature level that it has reported.
+//! How far the `Watch` stream has reported the journal.
 
-use forebay_types::{Ino, Level};
+use forebay_types::Ino;
 use std::{
-    sync::atomic::{AtomicU32, AtomicU64, Ordering},
+    sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
 use tokio::{
@@ -17,7 +17,6 @@ const PATIENCE: Duration = Duration::from_secs(1);
 pub(super) struct Progress {
     /// The index up to which the cache and the receivers have all changes. `None` while the stream is broken.
     reported: watch::Sender<Option<u64>>,
-    level: AtomicU32,
     /// Lower inodes may have been lost with the state of the masters.
     lost_below: AtomicU64,
     /// Somebody waits for the broken stream.
@@ -28,19 +27,9 @@ impl Progress {
     pub(super) fn new() -> Progress {
         Progress {
             reported: watch::Sender::new(Some(0)),
-            level: AtomicU32::new(Level::BASE.0),
             lost_below: AtomicU64::new(0),
             awaited: Notify::new(),
         }
-    }
-
-    pub(super) fn level(&self) -> Level {
-        Level(self.level.load(Ordering::Acquire))
-    }
-
-    /// Records a level, unless a higher one is known.
-    pub(super) fn raise_level(&self, level: Level) {
-        self.level.fetch_max(level.0, Ordering::AcqRel);
     }
 
     pub(super) fn note_loss(&self, below: Ino) {
@@ -75,9 +64,8 @@ impl Progress {
         let _ = timeout(time, self.awaited.notified()).await;
     }
 
-    /// A new stream starts. The index and the level may fall, because the cluster may have been restored from a backup.
-    pub(super) fn restart(&self, level: Level) {
-        self.level.store(level.0, Ordering::Release);
+    /// A new stream starts. The index may fall, because the cluster may have been restored from a backup.
+    pub(super) fn restart(&self) {
         self.reported.send_replace(Some(0));
     }
 

@@ -12,7 +12,7 @@ use super::{
 use bytes::Bytes;
 use forebay_client::{Master, Result};
 use forebay_proto::v1;
-use forebay_types::{Ino, Level, Name};
+use forebay_types::{Ino, Name};
 use std::{future::Future, time::Instant};
 use tokio::sync::broadcast;
 
@@ -100,7 +100,6 @@ impl View {
     /// Applies changes that the master reports: first here, then at the receivers of invalidations.
     pub(super) fn apply(&self, mut message: v1::Invalidation) {
         let (reported, leases) = (message.reported, std::mem::take(&mut message.leases));
-        self.progress.raise_level(Level(message.level));
         if message.all {
             self.distrust_all();
         } else {

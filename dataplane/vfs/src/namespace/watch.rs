@@ -7,7 +7,7 @@ use forebay_client::{
     call::{backoff, share},
 };
 use forebay_proto::v1::LeasedDirectory;
-use forebay_types::{Ino, Level};
+use forebay_types::Ino;
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 
@@ -47,7 +47,7 @@ async fn follow(view: &View, stream: &mut Watch, mut left_at: Option<u64>) -> St
                 view.invalidate_all();
             }
             message.leases.insert(0, LeasedDirectory::default());
-            view.progress.restart(Level(message.level));
+            view.progress.restart();
         }
         view.apply(message);
     }

@@ -250,10 +250,7 @@ impl Volume {
     /// Continues with the locks and claims of a predecessor, whose drafts were resumed. `locked`: those that had locks.
     pub async fn resume_locks(&self, locked: &[DraftId]) -> Result<()> {
         let held = self.held()?;
-        let left = match held.session.resume().await {
-            Err(error) if error.code == Code::Unsupported => return Ok(()),
-            left => left?,
-        };
+        let left = held.session.resume().await?;
         for lock in &left.locks {
             held.record(lock, held.session.epoch());
         }

@@ -60,7 +60,6 @@
 
 mod attributes;
 mod commits;
-mod compat;
 mod files;
 mod holder;
 mod live;

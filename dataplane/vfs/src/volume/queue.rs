@@ -1,6 +1,5 @@
 //! Commits the dirty files of a volume when the worker's queue gives them their turn.
 
-use super::compat::MissingQueue;
 use crate::draft::{Changing, Context, Draft, DraftId, Drafts};
 use forebay_client::{Due, OwnedFile, Result};
 use forebay_types::{Code, ContentId, Ino};
@@ -25,7 +24,6 @@ pub(super) struct Queue {
     drafts: Arc<Drafts>,
     /// A draft has become dirty.
     pub(super) grown: Notify,
-    missing: MissingQueue,
 }
 
 /// A dirty draft, what the worker knows it as, and since when.
@@ -37,7 +35,6 @@ impl Queue {
             context,
             drafts,
             grown: Notify::new(),
-            missing: MissingQueue::default(),
         }
     }
 
@@ -87,7 +84,7 @@ impl Queue {
                 return;
             }
             // Each question names all dirty files, so several commits end between two.
-            let ask_at = Instant::now() + self.missing.interval().unwrap_or(INTERVAL);
+            let ask_at = Instant::now() + INTERVAL;
             let enough = running.len() / 2;
             loop {
                 let (id, committed) = tokio::select! {
@@ -121,7 +118,6 @@ impl Queue {
         mut failures: HashMap<DraftId, String>,
         mut ask: Due,
     ) -> Vec<Arc<Draft>> {
-        let oldest = waiting.first().map(|(draft, ..)| draft.id);
         waiting.retain(|(draft, ..)| !taken.contains(&draft.id));
         let files = waiting.iter().take(Due::MOST_FILES);
         let files = files.map(|(draft, id, _)| OwnedFile {
@@ -130,29 +126,14 @@ impl Queue {
             failure: failures.remove(&draft.id),
         });
         ask.files = files.collect();
-        let (most, is_urgent) = (ask.most, ask.is_urgent);
         let due = async { self.context.worker()?.due(ask).await }.await;
-        self.missing.note(&due);
-
-        let is_due = |(draft, id, since_ns): &Waiting| match &due {
-            Ok(due) => due.contains(id),
-            Err(_) => self
-                .missing
-                .is_due(draft, *since_ns, Some(draft.id) == oldest, is_urgent),
-        };
-        let due = waiting.into_iter().filter(is_due).take(most);
-        due.map(|(draft, ..)| draft).collect()
+        let due = due.unwrap_or_default();
+        waiting.retain(|(_, id, _)| due.contains(id));
+        waiting.into_iter().map(|(draft, ..)| draft).collect()
     }
 
     /// Commits a draft ahead of the queue, and waits through a short outage. If it is a marker, its data is uploaded first.
     pub(super) async fn commit_now(&self, draft: &Arc<Draft>) -> Result<()> {
-        let dirty = || {
-            self.waiting()
-                .into_iter()
-                .map(|(draft, ..)| draft)
-                .collect()
-        };
-        self.missing.persist_before(draft, dirty).await?;
         let persist = || draft.change(Changing::persist);
         self.context.vfs.outlast(draft.within(), persist).await
     }

@@ -83,8 +83,6 @@ impl Volume {
 
     /// Makes a draft as safe as its mount promises: dirty with `write=back`, else published. An error stays in the draft.
     pub(super) async fn save(&self, draft: &Arc<Draft>, durability: Durability) -> Result<()> {
-        // By itself, because a successor must know of every upload that the worker is about to learn of.
-        draft.update(Changing::expect_unseen_writes).await;
         let save = draft.change(|it| async move {
             let saved = self.try_save(it, durability).await;
             saved.inspect_err(|error| it.refuse(&error.message))

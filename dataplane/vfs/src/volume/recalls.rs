@@ -75,7 +75,6 @@ impl Volume {
                     continue;
                 }
             };
-            // Masters before version 0.4 do not know the call.
             let response = match response {
                 Ok(response) => response.into_inner(),
                 Err(error) => {

@@ -1,10 +1,7 @@
 //! Carries drafts from one process to the next.
 
 use super::{shared::Volume, writer::Writer};
-use crate::draft::{
-    Changing, DirtySnapshot, Draft, DraftId, Durability, Place, Role, Snapshot,
-    compat::recover_scratch,
-};
+use crate::draft::{Changing, DirtySnapshot, Draft, DraftId, Durability, Place, Role, Snapshot};
 use forebay_client::{DraftRecord, Error, KeptDraft, Result};
 use forebay_proto::v1::DirtyFiles;
 use forebay_types::{Code, Ino};
@@ -40,7 +37,7 @@ impl Volume {
             let is_lost = place.is_none() && left.record.place.is_some();
             let (mut record, content) = (left.record, Arc::new(left.content));
             record.place = place.or(record.place);
-            // The record that version 0.2 has left of a mapped scratch file does not show whether it was published.
+            // The record of a scratch file does not show whether it was published.
             record.maybe_stored |= record.is_scratch();
             let snapshot = Snapshot {
                 record,
@@ -52,7 +49,6 @@ impl Volume {
                 }),
                 is_changed: true,
                 is_claimed: false,
-                is_shared: false,
                 is_superseded: false,
             };
             let draft = Draft::resume(&self.context, next_id(), snapshot);
@@ -144,4 +140,21 @@ impl Volume {
         all.filter(|draft| draft.is_dirty() && draft.is_changed())
             .count()
     }
+}
+
+/// Publishes a scratch file that version 0.2 has left dirty. The worker keeps it until that is on the disk.
+async fn recover_scratch(draft: Changing<'_>) -> Result<()> {
+    if let Err(failure) = draft.persist_dirty().await
+        // After a conflict, it is published under another name.
+        && draft.is_changed()
+    {
+        if failure.code.is_transient() || !draft.set_aside(&failure).await {
+            return Err(failure);
+        }
+        draft.turn().await.set_removed().await;
+        return Ok(());
+    }
+    draft.sync_published().await?;
+    draft.hand_over().await;
+    Ok(())
 }

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::draft::{Answerer, Draft, DraftId, Place, Turn, Turns, in_turns, now_ns};
 use forebay_client::Result;
-use forebay_types::{Attr, FileKind, Ino, Level, Op};
+use forebay_types::{Attr, FileKind, Ino, Op};
 use futures::{StreamExt as _, TryStreamExt as _, future::OptionFuture, stream};
 use std::{
     slice,
@@ -58,10 +58,6 @@ impl Volume {
         if let Some(dir) = moved.attr.filter(|attr| attr.kind == FileKind::Directory) {
             self.check_unwritten(to.0, &to.1).await?;
             return self.rename_directory(&dirs, rename, dir.ino).await;
-        }
-        if self.namespace().level() < Level::V0_3 {
-            // The file gets another inode.
-            self.retain(&moved).await?;
         }
         self.retain(&replaced).await?;
         let has_written = || !self.drafts.written().is_empty();
@@ -187,15 +183,7 @@ impl Volume {
             .map(|draft| async move { self.queue.commit_now(&draft).await })
             .buffer_unordered(UPLOADS);
         committed.try_collect::<()>().await?;
-        if self.namespace().level() < Level::V0_3 {
-            // The files get other inodes.
-            for draft in &below {
-                let draft = Some(draft.clone());
-                self.retain(&Named { attr: None, draft }).await?;
-            }
-        }
         let parked = below.iter().map(|draft| draft.id).collect();
-        let start = prefix.len();
         let rename = in_turns(below.iter().collect(), |turns| async move {
             let _parked = self.holder.park(parked);
             let renamed = self.apply_in(dirs, rename).await;
@@ -206,12 +194,7 @@ impl Volume {
                 }
             }
             self.moves.fetch_add(1, Ordering::Relaxed);
-            if let Some(new) = renamed?.filter(|new| new.ino != dir) {
-                for draft in turns.all() {
-                    draft.follow_into(new.ino, start).await?;
-                }
-                return Ok(());
-            }
+            renamed?;
             // Also those that were opened meanwhile.
             for draft in all_below() {
                 draft.suspect_move();

@@ -133,9 +133,8 @@ impl Writer {
 
     /// Whether there are changes that a later `close` may save in place of this one. It may not if that would hide an error.
     pub fn can_postpone(&self) -> bool {
-        self.draft().is_ok_and(|draft| {
-            (draft.is_changed() || draft.may_have_unseen_writes()) && !draft.has_news()
-        })
+        self.draft()
+            .is_ok_and(|draft| draft.is_changed() && !draft.has_news())
     }
 
     /// As [`Writer::sync`] for a call that may have to hide the error. That stays for the next `close` or `fsync`.
@@ -177,7 +176,6 @@ impl Writer {
             }
         };
         draft.check_locks()?;
-        draft.update(Changing::expect_unseen_writes).await;
         self.volume.queue.commit_now(draft).await.map(|()| None)
     }
 

@@ -189,13 +189,6 @@ impl Connection {
             Some(Call::Upload(upload)) => self.upload(upload, passed).await,
             Some(Call::Put(to)) => self.put(to, passed).await,
             Some(Call::Retract(from)) => self.retract(from, passed).await,
-            // A FUSE host of version 0.2 then does without passthrough, or uploads the file at once.
-            Some(
-                Call::Guard(_)
-                | Call::Keep(LocalKeep {
-                    is_snapshot: true, ..
-                }),
-            ) => Ok((LocalResponse::default(), None)),
             Some(Call::Keep(keep)) => self.keep(keep, passed).await,
             Some(Call::SendAhead(ahead)) => self.send_ahead(ahead, passed).await,
             Some(Call::EndSeries(series)) => {
@@ -213,13 +206,6 @@ impl Connection {
             Some(Call::Rescue(rescue)) => {
                 self.rescue(rescue.file.unwrap_or_default(), rescue.reason, passed)
                     .await
-            }
-            Some(Call::RescueName(name)) => {
-                let file = DraftRow {
-                    name: Some(name),
-                    ..DraftRow::default()
-                };
-                self.rescue(file, String::new(), passed).await
             }
             None => Err(Error::new(
                 Code::Unsupported,
@@ -329,7 +315,6 @@ impl Connection {
             is_durable: keep.is_durable,
             is_modified: keep.is_modified,
             changes: keep.changes.map(Into::into),
-            is_clean: keep.is_clean,
             since_ns: keep.since_ns,
         };
         let response = LocalResponse {

@@ -1,10 +1,7 @@
 //! Makes a draft dirty: with a record here, and replicas on its holders.
 
 use super::{Dirty, digest, id_of, table::random_id, turns};
-use crate::{
-    compat,
-    draft::{size, unreadable},
-};
+use crate::draft::{size, unreadable};
 use forebay_client::{Changes, Keep, Result};
 use forebay_proto::v1::PendingFile;
 use forebay_types::{Code, MountId};
@@ -55,7 +52,8 @@ impl Dirty {
             return Ok(false);
         };
         [row.earlier, row.attempted] = self.earlier_contents(id, &keep.record).await?;
-        (row.since_ns, row.is_clean) = (keep.since_ns, keep.is_clean);
+        row.since_ns = keep.since_ns;
+        row.is_clean = false;
         row.mount_path.clone_from(&spec.path);
         (row.uri, row.file, row.is_durable) =
             (spec.uri.clone(), Some(keep.record.into()), keep.is_durable);
@@ -123,9 +121,7 @@ impl Dirty {
         changes: Option<Changes>,
     ) -> Result<bool> {
         let mount = MountId(row.file.as_ref().map_or(0, |file| file.mount));
-        let Some(links) = self.holders.links(&row.holders, mount).await? else {
-            return compat::replicate(self, content, row, is_modified).await;
-        };
+        let links = self.holders.links(&row.holders, mount).await?;
         // Holders drop what their origin does not know.
         let _announced = self.holders.announce(row.id);
         let mut shipment = match row.digest {
@@ -187,7 +183,7 @@ impl Dirty {
                 .get(&id_of(&content).ok()?)
                 .map(|entry| entry.row.holders.clone());
             let holders = known.or_else(|| self.sources.holders(mount, spec.copies() - 1))?;
-            let links = self.holders.links(&holders, mount).await.ok()??;
+            let links = self.holders.links(&holders, mount).await.ok()?;
             let (mut shipment, holders) = (
                 self.holders.shipment(Some(changes)).await,
                 self.holders.clone(),

@@ -254,7 +254,6 @@ impl Recovery {
             {
                 return Err(error);
             }
-            // Masters before version 0.4 do not know the call.
             _ => return Ok(None),
         }
         let (uri, path) = (&orphan.row.uri, &orphan.row.mount_path);

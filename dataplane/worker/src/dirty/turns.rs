@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 /// How often a marker looks whether its data is uploaded.
 const INTERVAL: Duration = Duration::from_millis(20);
-/// How long it waits for an owner to take its turn. A FUSE host of version 0.2 does not ask, and needs up to 15 s.
+/// How long it waits for an owner to take its turn.
 const OWNER: Duration = Duration::from_secs(20);
 
 pub(super) fn now() -> Moment {

@@ -175,7 +175,7 @@ impl FillHandle {
     ) -> (Range<u64>, Advice) {
         let size = self.file().size();
         let max_window = max_window(self.filler.sources.memory);
-        let has_pieces = self.filler.has_pieces() && self.file_fill().file_ref.is_columnar();
+        let has_pieces = self.file_fill().file_ref.is_columnar();
         let (unit, advice) = match pattern {
             Pattern::Observed => match has_pieces.then(|| state.runs.observe(read)).flatten() {
                 Some(window) => {

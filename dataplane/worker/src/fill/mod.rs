@@ -27,10 +27,7 @@ use quick_cache::sync::Cache;
 use std::{
     collections::{BTreeSet, HashMap},
     fmt,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    sync::Arc,
     time::{Duration, Instant},
 };
 use tokio::{
@@ -113,7 +110,6 @@ pub struct Filler {
     /// Per mount, because the limit of one tenant says nothing about the room for others.
     no_room_until: Mutex<HashMap<MountId, Instant>>,
     files: Box<[Shard]>,
-    has_pieces: AtomicBool,
 }
 
 impl fmt::Debug for Filler {
@@ -205,7 +201,6 @@ impl Filler {
             room: Notify::new(),
             no_room_until: Mutex::default(),
             files,
-            has_pieces: AtomicBool::new(false),
         }
     }
 
@@ -239,15 +234,6 @@ impl Filler {
             file_fill: Some(file_fill),
             requested: None,
         }
-    }
-
-    /// Fetches pieces of columnar files from now on, instead of whole pages. Versions before 0.5 do not know those.
-    pub fn use_pieces(&self) {
-        self.has_pieces.store(true, Relaxed);
-    }
-
-    fn has_pieces(&self) -> bool {
-        self.has_pieces.load(Relaxed)
     }
 
     /// Wakes fills that wait for space.

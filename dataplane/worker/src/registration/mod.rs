@@ -51,8 +51,6 @@ pub trait Registrant: Send + Sync + 'static {
     /// Binds it to a cluster. Fails if it belongs to another.
     fn bind(&self, cluster: &str) -> anyhow::Result<()>;
 
-    /// The present feature level of the cluster.
-    fn set_level(&self, _level: Level) {}
     /// Takes what the masters answer to its first registration, for [`Registrant::worker`].
     fn set_joined_s(&self, _joined_s: u64) {}
     /// The connection to the leader was interrupted, so the masters may have another state by now.
@@ -220,14 +218,13 @@ impl<N: Registrant> Registration<N> {
             .retrying_in_background("register", register)
             .await?
             .into_inner();
-        if Level(answer.level) == Level::BASE {
-            self.master.refuse_first_release().await?;
+        if let Some(why) = Level(answer.cluster_level).refuse_cluster() {
+            anyhow::bail!(why);
         }
         if answer.joined_s != worker.joined_s {
             self.worker.set_joined_s(answer.joined_s);
         }
         self.worker.bind(&answer.cluster)?;
-        self.worker.set_level(Level(answer.cluster_level));
         self.worker
             .set_first_inos(Ino(answer.first_ino), Ino(answer.term_first_ino));
         tracing::info!(worker = %format_args!("{:016x}", worker.id), cluster = answer.cluster, "registered");
@@ -243,7 +240,6 @@ impl<N: Registrant> Registration<N> {
             match timeout(HEARTBEAT_TIMEOUT, self.heartbeat(&now, &reported)).await {
                 Ok(Ok(answer)) if answer.known => {
                     reported = now;
-                    self.worker.set_level(Level(answer.cluster_level));
                     self.set_interval(answer.heartbeat_ms);
                     if answer.topology.is_some() && answer.topology != self.topology.version() {
                         // Workers with different topologies may both fetch the same page from the

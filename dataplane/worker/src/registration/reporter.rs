@@ -105,22 +105,8 @@ impl Registrant for Reporter {
     }
 
     fn bind(&self, cluster: &str) -> anyhow::Result<()> {
-        Ok(self.data_dir.bind(cluster)?)
-    }
-
-    /// Starts to use the formats of the cluster's level, once older versions are locked out of the data directory.
-    fn set_level(&self, level: Level) {
-        if level >= Level::V0_5 {
-            self.engine.filler.use_pieces();
-        }
-        if level >= Level::V0_4 && !self.engine.store.dirty.has_log() {
-            match self.data_dir.require(Level::V0_4) {
-                Ok(()) => self.engine.store.dirty.use_log(),
-                Err(error) => {
-                    tracing::debug!(%error, "cannot raise the format of the data directory; retrying");
-                }
-            }
-        }
+        self.data_dir.bind(cluster)?;
+        Ok(self.data_dir.require(Level::FLOOR)?)
     }
 
     fn tiers(&self) -> Vec<Tier> {

@@ -181,48 +181,46 @@ impl Replicas {
             None
         };
 
-        // Version 0.3 would not finish this after a crash.
-        let sums = if let Some(base) = base.take_if(|base| {
-            !before.is_empty() && self.drafts.store.dirty.has_log() && change.fits_into(base)
-        }) {
-            let (content, sealed) = (base.content.clone(), base.size);
-            row.patches.clone_from(&change.patches);
-            let recorded = async {
-                let sums = verified(disk.blocking(move || change.prepare_in(base)).await)?;
-                self.record(&row, &content, &before).await.map(|()| sums)
-            }
-            .await;
-            let is_recorded = self
-                .replicas(row.id)
-                .iter()
-                .any(|entry| entry.row.number == row.number && entry.row.digest == row.digest);
-            let (target, (patches, size)) = (
-                content.clone(),
-                if is_recorded {
-                    (std::mem::take(&mut row.patches), size)
-                } else {
-                    (Vec::new(), sealed)
-                },
-            );
-            if let Err(error) = disk
-                .blocking(move || content::apply(&target, &patches, size))
-                .await
-            {
-                self.dirty.remove(content).await?;
-                return Err(refused(error));
-            }
-            self.note(row.id, size, None);
-            recorded?
-        } else {
-            let content = match &change.staged {
-                Some(staged) => staged.content.clone(),
-                None => Arc::new(self.drafts.create_draft(mount).await?),
+        let sums =
+            if let Some(base) = base.take_if(|base| !before.is_empty() && change.fits_into(base)) {
+                let (content, sealed) = (base.content.clone(), base.size);
+                row.patches.clone_from(&change.patches);
+                let recorded = async {
+                    let sums = verified(disk.blocking(move || change.prepare_in(base)).await)?;
+                    self.record(&row, &content, &before).await.map(|()| sums)
+                }
+                .await;
+                let is_recorded = self
+                    .replicas(row.id)
+                    .iter()
+                    .any(|entry| entry.row.number == row.number && entry.row.digest == row.digest);
+                let (target, (patches, size)) = (
+                    content.clone(),
+                    if is_recorded {
+                        (std::mem::take(&mut row.patches), size)
+                    } else {
+                        (Vec::new(), sealed)
+                    },
+                );
+                if let Err(error) = disk
+                    .blocking(move || content::apply(&target, &patches, size))
+                    .await
+                {
+                    self.dirty.remove(content).await?;
+                    return Err(refused(error));
+                }
+                self.note(row.id, size, None);
+                recorded?
+            } else {
+                let content = match &change.staged {
+                    Some(staged) => staged.content.clone(),
+                    None => Arc::new(self.drafts.create_draft(mount).await?),
+                };
+                let target = content.clone();
+                let sums = verified(disk.sized(size, move || change.build(&target, base)).await)?;
+                self.record(&row, &content, &before).await?;
+                sums
             };
-            let target = content.clone();
-            let sums = verified(disk.sized(size, move || change.build(&target, base)).await)?;
-            self.record(&row, &content, &before).await?;
-            sums
-        };
         self.note(row.id, size, Some(Arc::new(sums)));
         Ok(())
     }

@@ -6,26 +6,20 @@ use super::{
     patience,
     shipment::Shipment,
 };
-use crate::{compat, dirty::table::random_id, draft::Drafts, metrics::Metrics};
+use crate::{dirty::table::random_id, draft::Drafts, metrics::Metrics};
 use forebay_client::{Changes, Result, call::error_of};
 use forebay_proto::v1::{
     CheckDirtyRequest, CheckDirtyResponse, PendingFile, RemoveReplicaRequest, mirror_request::What,
-    replication_client::ReplicationClient,
 };
 use forebay_types::{Address, MountId, PAGE_SIZE, WorkerId};
 use futures::future::join_all;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
-use std::{
-    collections::HashMap,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::HashMap, sync::Arc, time::Instant};
 use tokio::{
     sync::{OwnedMutexGuard, Semaphore},
     time::timeout,
 };
-use tonic::{Response, Status, transport::Channel};
 
 /// Further drafts are summed up anew for each seal.
 const MAX_SHIPMENTS: usize = 4096;
@@ -124,47 +118,40 @@ impl Holders {
             .retain(|holder, _| self.address(*holder).is_ok());
     }
 
-    /// `None`: one of them is of version 0.3 or older.
-    pub(crate) async fn links(&self, holders: &[u64], mount: MountId) -> Result<Option<Links>> {
+    pub(crate) async fn links(&self, holders: &[u64], mount: MountId) -> Result<Links> {
         let (sources, mut all) = (self.drafts.sources.clone(), Vec::new());
         for holder in holders {
             let link = timeout(patience(0), self.link(*holder))
                 .await
                 .unwrap_or_else(|_| Err(unreachable(WorkerId(*holder))));
-            all.extend(link.inspect_err(|error| sources.avoid(WorkerId(*holder), mount, error))?);
+            all.push(link.inspect_err(|error| sources.avoid(WorkerId(*holder), mount, error))?);
         }
-        Ok((all.len() == holders.len()).then_some(Links {
+        Ok(Links {
             sources,
             mount,
             all,
-        }))
+        })
     }
 
-    async fn link(&self, holder: u64) -> Result<Option<Arc<Link>>> {
+    async fn link(&self, holder: u64) -> Result<Arc<Link>> {
         let (address, slot) = (
             self.address(holder)?,
             self.links.lock().entry(holder).or_default().clone(),
         );
         let mut link = slot.lock().await;
-        if !link.as_ref().is_some_and(|link| link.leads_to(&address)) {
-            let stream = self.announce(random_id());
-            *link = match Box::pin(Link::open(
-                &self.drafts.sources,
-                WorkerId(holder),
-                address.clone(),
-                stream.1,
-            ))
-            .await
-            {
-                Err(status) if status.code() == tonic::Code::Unimplemented => None,
-                opened => {
-                    Some(Arc::new(opened.map_err(|status| {
-                        error_of(&address, "replication", &status)
-                    })?))
-                }
-            };
+        if let Some(open) = link.as_ref().filter(|link| link.leads_to(&address)) {
+            return Ok(open.clone());
         }
-        Ok(link.clone())
+        let stream = self.announce(random_id());
+        let opening = Link::open(
+            &self.drafts.sources,
+            WorkerId(holder),
+            address.clone(),
+            stream.1,
+        );
+        let opened = Box::pin(opening).await;
+        let opened = opened.map_err(|status| error_of(&address, "replication", &status))?;
+        Ok(link.insert(Arc::new(opened)).clone())
     }
 
     /// Removes the replicas of a file, and returns whether all holders have confirmed that. The others learn of it from their next check.
@@ -176,10 +163,7 @@ impl Holders {
         };
         let remove = |holder: u64| {
             timeout(TIMEOUT, async move {
-                match self.link(holder).await? {
-                    Some(link) => link.call(What::Remove(request)).await,
-                    None => compat::remove(self, holder, request).await,
-                }
+                self.link(holder).await?.call(What::Remove(request)).await
             })
         };
         join_all(row.holders.iter().copied().map(remove))
@@ -214,14 +198,12 @@ impl Holders {
 
     /// Asks a worker what has become of files. `None`: it is unreachable.
     pub(crate) async fn check(&self, worker: u64, ids: Vec<u64>) -> Option<CheckDirtyResponse> {
-        let check = self.call(worker, TIMEOUT, |mut client| async move {
-            client.check(CheckDirtyRequest { ids }).await
-        });
+        let address = self.address(worker).ok()?;
+        let mut client = self.drafts.sources.workers.replication(&address);
+        let check = timeout(TIMEOUT, client.check(CheckDirtyRequest { ids }));
+        let response = check.await.ok()?.ok()?.into_inner();
         // Another worker may have got its address.
-        check
-            .await
-            .ok()
-            .filter(|response| response.worker == worker)
+        (response.worker == worker).then_some(response)
     }
 
     pub(super) fn address(&self, worker: u64) -> Result<Address> {
@@ -235,23 +217,5 @@ impl Holders {
             .ok_or_else(|| unreachable(WorkerId(worker)))?
             .address
             .clone())
-    }
-
-    pub(crate) async fn call<T, F: Future<Output = std::result::Result<Response<T>, Status>>>(
-        &self,
-        worker: u64,
-        limit: Duration,
-        call: impl FnOnce(ReplicationClient<Channel>) -> F,
-    ) -> Result<T> {
-        let address = self.address(worker)?;
-        let response = timeout(
-            limit,
-            call(self.drafts.sources.workers.replication(&address)),
-        )
-        .await
-        .map_err(|_| unreachable(WorkerId(worker)))?;
-        response
-            .map(Response::into_inner)
-            .map_err(|status| error_of(&address, "replication", &status))
     }
 }

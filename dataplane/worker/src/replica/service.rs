@@ -6,14 +6,13 @@ use super::{
     patience, refused,
     stages::Stages,
 };
-use crate::{compat, dirty::Dirty, draft::Drafts};
+use crate::{dirty::Dirty, draft::Drafts};
 use bytes::Bytes;
 use forebay_client::{Error, Result};
 use forebay_proto::{
     convert::status,
     v1::{
-        CheckDirtyRequest, CheckDirtyResponse, MirrorRequest, MirrorResponse, PutReplicaRequest,
-        PutReplicaResponse, RemoveReplicaRequest, RemoveReplicaResponse, StagedBytes,
+        CheckDirtyRequest, CheckDirtyResponse, MirrorRequest, MirrorResponse, StagedBytes,
         mirror_request::{Seal, What},
         replication_server::{Replication, ReplicationServer},
     },
@@ -252,27 +251,6 @@ impl Replication for Service {
             .await
             .map(Response::new)
             .map_err(to_status)
-    }
-
-    async fn put(
-        &self,
-        request: Request<Streaming<PutReplicaRequest>>,
-    ) -> Answer<PutReplicaResponse> {
-        compat::hold(&self.replicas, request.into_inner())
-            .await
-            .map_err(to_status)?;
-        Ok(Response::new(PutReplicaResponse {}))
-    }
-
-    async fn remove(
-        &self,
-        request: Request<RemoveReplicaRequest>,
-    ) -> Answer<RemoveReplicaResponse> {
-        self.replicas
-            .remove(request.into_inner())
-            .await
-            .map_err(to_status)?;
-        Ok(Response::new(RemoveReplicaResponse {}))
     }
 
     async fn check(&self, request: Request<CheckDirtyRequest>) -> Answer<CheckDirtyResponse> {

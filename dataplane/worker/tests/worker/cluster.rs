@@ -52,6 +52,7 @@ impl RegistryService for Master {
         self.workers.lock().unwrap().insert(worker.id, worker);
         Ok(Response::new(v1::RegisterResponse {
             level: forebay_types::Level::HIGHEST.0,
+            cluster_level: forebay_types::Level::HIGHEST.0,
             cluster: "loop".into(),
             heartbeat_ms: 100,
             ..Default::default()

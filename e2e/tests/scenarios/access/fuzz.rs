@@ -160,6 +160,7 @@ fn fuzz_tickets_and_registrations() {
         scene.connect(worker("thief")),
     );
     let registration = v1::RegisterRequest {
+        level: forebay_types::Level::HIGHEST.0,
         worker: Some(v1::Worker {
             id: 1,
             address: "127.0.0.1:1".into(),

@@ -455,6 +455,7 @@ fn an_isolated_mount_never_involves_the_workers_of_other_nodes() {
     };
     let request = v1::RegisterRequest {
         worker: Some(claimed),
+        level: forebay_types::Level::HIGHEST.0,
         ..Default::default()
     };
     scene

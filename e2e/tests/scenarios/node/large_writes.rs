@@ -6,17 +6,17 @@ use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};
 use std::fs::File;
 
 const MIB: usize = 1 << 20;
-/// Bytes that [`writing`] writes, after which version 0.2 queues large writes. No other file of a FUSE host has this size.
+/// Bytes that [`writing`] writes. No other file of a FUSE host has this size.
 const START: usize = 6 * MIB + 7;
 
 /// The start of the file, followed by 1 MiB of each letter.
-pub(super) fn content(letters: &str) -> Vec<u8> {
+fn content(letters: &str) -> Vec<u8> {
     let parts = letters.bytes().map(|letter| vec![letter; MIB]);
     [vec![b'.'; START], parts.collect::<Vec<_>>().concat()].concat()
 }
 
 /// A program that has written the start of `file`, and has it open as `fd`. `put(letter)` appends 1 MiB in one request.
-pub(super) fn writing(at: &Path) -> Program {
+fn writing(at: &Path) -> Program {
     let mut program = Program::start(at);
     program.run(&format!(
         "import mmap; MIB = {MIB}; START = {START}; aligned = mmap.mmap(-1, MIB)"
@@ -33,10 +33,10 @@ fn descriptors(process: &Running) -> impl Iterator<Item = PathBuf> {
 }
 
 /// Makes all writes to the file of [`writing`] in the cache fail until it is dropped, as `chattr +i` does.
-pub(super) struct Immutable(File, IFlags);
+struct Immutable(File, IFlags);
 
 impl Immutable {
-    pub(super) fn set(host: &Running) -> Immutable {
+    fn set(host: &Running) -> Immutable {
         let is_content =
             |path: &PathBuf| fs::metadata(path).is_ok_and(|file| file.len() == START as u64);
         let find = || descriptors(host).find(is_content);

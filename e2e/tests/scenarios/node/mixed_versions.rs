@@ -1,10 +1,8 @@
-//! A cluster of version 0.2 is upgraded process by process under load, rolled back, and upgraded for good. The modules
-//! look at single steps of that, and at the last release.
+//! The last release runs beside this version, and older ones are refused.
 
 mod dirty_files;
-mod last_release;
+mod floor;
 mod open_files;
-mod release_0_3;
 mod renames;
 mod rolling;
 
@@ -40,7 +38,7 @@ while not os.path.exists(stop):
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Version {
-    /// 0.2.
+    /// The last release.
     Old,
     New,
 }
@@ -48,7 +46,7 @@ enum Version {
 impl Version {
     fn program(self) -> PathBuf {
         match self {
-            Version::Old => program("0.2"),
+            Version::Old => program("0.5"),
             Version::New => forebay().unwrap(),
         }
     }
@@ -65,7 +63,7 @@ struct Cluster {
 const MODES: [&str; 2] = ["through", "back"];
 
 impl Cluster {
-    /// A cluster that version 0.2 has created, with some of its parts upgraded. It has two workers and no volume.
+    /// A cluster that the last release has created, with some of its parts upgraded. It has two workers and no volume.
     fn upgraded(masters: Version, workers: Version, host: Version) -> Cluster {
         let mut cluster = Cluster {
             node: Node::of(&Version::Old.program(), 1, 2, &[]),
@@ -262,30 +260,6 @@ impl Cluster {
         self.assert_works();
     }
 
-    fn use_new_option(&self) -> Result<(), forebay_client::Error> {
-        let secret = &self.node.world.credentials.secret_key;
-        self.node.mount_with(
-            "/ns/new",
-            "new",
-            secret,
-            "through",
-            &[("storage_class", "STANDARD_IA")],
-        )
-    }
-
-    #[track_caller]
-    fn assert_pending(&self, obstacle: &str) {
-        let refusal = self.use_new_option().unwrap_err();
-        assert_eq!(refusal.code, Code::UpgradePending, "{refusal}");
-        let finish = command(&self.masters(), "upgrade finish")
-            .output()
-            .unwrap_err()
-            .to_string();
-        for message in [refusal.message, finish] {
-            assert!(message.contains(obstacle), "{message}");
-        }
-    }
-
     fn finish(&mut self) {
         fs::write(self.node.world.dir.path().join("stop"), "").unwrap();
         for load in &mut self.loads {
@@ -314,88 +288,4 @@ impl Drop for Cluster {
             let _ = load.kill();
         }
     }
-}
-
-#[test]
-#[ignore = "needs the releases: make upgrades"]
-fn no_master_stops_and_a_rollback_works_until_a_new_feature_is_used() {
-    let (old, new) = (program("0.2"), forebay().unwrap());
-    let mut cluster = Cluster::under_load(&old);
-    let masters = cluster.members("master");
-    cluster.assert_works();
-
-    cluster.roll("master", &new);
-    cluster.assert_pending("worker 127.0.0.1:");
-    cluster.roll("worker", &new);
-    cluster.assert_pending("FUSE host");
-    cluster.roll_host(&new);
-    assert!(
-        cluster
-            .node
-            .process
-            .stderr()
-            .contains("the keeper is older")
-    );
-    cluster.roll_keeper(&new);
-    assert!(run(&cluster.masters(), "upgrade status").contains("a rollback works"));
-
-    cluster.roll("master", &old);
-    cluster.roll("worker", &old);
-    cluster.roll_host(&old);
-    cluster.roll_keeper(&old);
-
-    // The other way round, with the masters last.
-    cluster.roll_host(&new);
-    cluster.roll("worker", &new);
-    cluster.roll("master", &new);
-    cluster.stop(&masters[0]);
-    cluster.assert_pending("master 1 does not answer");
-    cluster.launch(&masters[0], &old);
-    eventually("a new master leads", RECOVERY, || {
-        command(&cluster.masters(), "quorum transfer 2")
-            .output()
-            .is_ok()
-    });
-    cluster.assert_pending("master 1 knows only level 0");
-    cluster.assert_works();
-    cluster.stop(&masters[0]);
-    let before = cluster.node.world.dir.path().join("before");
-    let dir = cluster.node.world.dir.path().join("pg/master-0");
-    assert!(
-        Command::new("cp")
-            .arg("-a")
-            .args([&dir, &before])
-            .status()
-            .unwrap()
-            .success()
-    );
-    cluster.launch(&masters[0], &new);
-    eventually("the option is accepted", RECOVERY, || {
-        cluster.use_new_option().is_ok()
-    });
-    assert!(run(&cluster.masters(), "upgrade status").contains("feature level 1 of"));
-    cluster.assert_works();
-
-    // Now an old master is refused: by its directory, as a member that missed the new level, and with an empty disk.
-    cluster.stop(&masters[0]);
-    let refusal = cluster
-        .daemon(&masters[0], &old)
-        .output()
-        .unwrap_err()
-        .to_string();
-    assert!(refusal.contains("made by a newer Forebay"), "{refusal}");
-    for earlier in [Some(before), None] {
-        fs::remove_dir_all(&dir).unwrap();
-        if let Some(earlier) = earlier {
-            fs::rename(earlier, &dir).unwrap();
-        }
-        cluster.launch(&masters[0], &old);
-        eventually("it is told why", RECOVERY, || {
-            let log = cluster.replaced[&masters[0].config].stderr();
-            log.contains("master 1 knows only feature level 0, and the cluster has level 1")
-        });
-        cluster.assert_works();
-        cluster.stop(&masters[0]);
-    }
-    cluster.finish();
 }

@@ -4,6 +4,7 @@ mod changed_elsewhere;
 mod cluster_locks;
 mod costs;
 mod crash_matrix;
+mod declined;
 mod deltas;
 mod healing;
 pub(crate) mod in_place;

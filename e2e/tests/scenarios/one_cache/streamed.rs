@@ -134,7 +134,7 @@ fn calls_to_read(cluster: &Cluster, files: &[Object]) -> [u64; 2] {
 fn a_reader_needs_one_stream_for_all_its_files() {
     let (cluster, files) = full_with(24, 110_000);
     let (first, others) = files.split_at(2);
-    assert_eq!(calls_to_read(&cluster, first), [2, 2]);
+    assert_eq!(calls_to_read(&cluster, first), [2, 1]);
     assert_eq!(calls_to_read(&cluster, others), [others.len() as u64, 0]);
 }
 

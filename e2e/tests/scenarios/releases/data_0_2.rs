@@ -3,8 +3,8 @@
 use super::{
     PATIENCE,
     archive::{pack, unpack},
-    assert_stored, await_closed_by_0_2, command, crash, kill, local_master, masters, run,
-    run_in_passthrough, start_playground,
+    assert_at_floor, assert_stored, command, crash, kill, local_master, masters, run,
+    start_playground,
     tree::{self, SHOWN},
 };
 use crate::{
@@ -18,22 +18,40 @@ use crate::{
     write_faults::fail_to_write,
     writing::BACK,
 };
-use forebay_client::{LockSession, Master};
-use forebay_rpc::Dialer;
 use forebay_testkit::{
-    process::{Forebay, Local},
+    process::{Forebay, Local, Running},
     s3::{Backend as _, Effect, Fault, Op},
 };
-use forebay_types::{Addresses, Code, Ino, Name};
-use rustix::fs::{XattrFlags, getxattr, setxattr};
+use rustix::{
+    fs::{AtFlags, CWD, StatxFlags, XattrFlags, getxattr, setxattr, statx},
+    process::Signal,
+};
 use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
 
 const CLUSTER: &str = "--masters 3 --workers 2 --mounts 0 -o write=back";
 
-fn local(world: &World) -> Local {
+pub(super) fn local(world: &World) -> Local {
     let uris = ["back", "through"].map(|mode| format!("/{mode}=s3://{BUCKET}/{mode}"));
     let options = ["-o", "/back:write=back", "-o", "/through:write=through"];
     world.local_of("64MiB", &options, &[&uris[0], &uris[1]])
+}
+
+/// Waits until a FUSE host has finished with a file that was written.
+fn await_closed(path: &Path) {
+    eventually("the file is closed", PATIENCE, || {
+        // Without a request for the attributes, a draft shows its node id, which has the top bit set.
+        let found = statx(CWD, path, AtFlags::STATX_DONT_SYNC, StatxFlags::INO);
+        found.unwrap().stx_ino < 1 << 63
+    });
+}
+
+/// Stops a FUSE host, and runs a line that the kernel has to serve by itself. The host stays stopped.
+fn run_in_passthrough(host: &Running, program: &mut Program, line: &str) {
+    host.signal(Signal::STOP);
+    program.send(line);
+    eventually(&format!("{line} needs no FUSE host"), PATIENCE, || {
+        program.try_answer().is_some_and(|answer| answer == "ok")
+    });
 }
 
 fn files_below(dir: &Path) -> usize {
@@ -92,7 +110,7 @@ fn record_local() {
     Program::start(&world.at("back"))
         .run("write('dirty', b'closed, and not uploaded'); os.fsync(os.open('dirty', 0))");
     Program::start(&world.at("scratch")).run(CREATE);
-    await_closed_by_0_2(&world.at("scratch/file"));
+    await_closed(&world.at("scratch/file"));
     let mut program = mapping(&world.at("scratch"));
     // The FUSE host never learns of this change, and only the guard leads to it.
     run_in_passthrough(&local.process, &mut program, "m[:2] = b'ab'; m.flush()");
@@ -144,17 +162,8 @@ fn dirty_guarded_unsent_and_scratch_files_of_a_killed_mount_are_whole() {
     world.fs(&["retry"], "through");
     assert_stored(&world, "through/unsent", b"refused by the store");
 
-    tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let addresses: Addresses = local_master(&world).parse().unwrap();
-        let session = LockSession::new(Master::new(&Dialer::new(), addresses), 1);
-        let claimed = session.claim(Ino::ROOT, &Name::new("new").unwrap()).await;
-        assert_eq!(claimed.unwrap_err().code, Code::Unsupported);
-    });
-
-    // Until a new feature is used, version 0.2 can open the directory again.
+    assert_at_floor(&local_master(&world));
     assert!(local.stop().unwrap().success());
-    let identity = fs::read_to_string(world.dir.path().join("state/master/forebay.json")).unwrap();
-    assert!(identity.contains(r#""format":1"#), "{identity}");
 }
 
 /// A mount with one copy of a bucket with two large files.
@@ -194,23 +203,6 @@ fn what_a_mapping_has_synced_under_a_guard_is_uploaded() {
     assert_eq!(files_below(&world.mount_point()), 2, "a conflict copy");
     assert!(local.stop().unwrap().success());
     assert!(world.stored("unchanged/file") == Some(content("")));
-}
-
-#[test]
-fn the_first_use_of_a_new_option_raises_the_feature_level() {
-    let world = unpack("0.2", "local");
-    let uri = format!("/through=s3://{BUCKET}/through");
-    let back = format!("/back=s3://{BUCKET}/back");
-    let options = [
-        "-o",
-        "write=back",
-        "-o",
-        "/through:storage_class=STANDARD_IA",
-    ];
-    let _local = world.local_of("64MiB", &options, &[&uri, &back]);
-    let master = local_master(&world);
-    assert!(run(&master, "fs mounts").contains("STANDARD_IA"));
-    assert!(run(&master, "upgrade status").contains("feature level 1 of"));
 }
 
 /// A FUSE host that can write, beside the first worker.

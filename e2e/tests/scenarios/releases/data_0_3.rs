@@ -1,11 +1,10 @@
 //! Data directories and backups of version 0.3, at feature level 1. Its program reports the version 0.2.0.
 
 use super::features::{self, Release};
-use forebay_types::Level;
 
 const RELEASE: Release = Release {
     name: "0.3",
-    level: Level::V0_3,
+    has_frozen_mounts: false,
 };
 
 #[test]

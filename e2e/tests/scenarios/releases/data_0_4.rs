@@ -1,11 +1,10 @@
 //! Data directories and backups of version 0.4, at feature level 2: with an era, a frozen mount, and the log of dirty files.
 
 use super::features::{self, Release};
-use forebay_types::Level;
 
 const RELEASE: Release = Release {
     name: "0.4",
-    level: Level::V0_4,
+    has_frozen_mounts: true,
 };
 
 #[test]

@@ -5,7 +5,7 @@
 use super::{
     PATIENCE,
     archive::{pack_as, unpack},
-    assert_stored,
+    assert_at_floor, assert_stored,
     bucket::{self, OBJECTS},
     command, crash, local_master, masters, run,
     tree::{self, SHOWN},
@@ -18,15 +18,13 @@ use forebay_testkit::{
     process::{Local, Playground},
     s3::{Effect, Fault, FaultHandle, Op, synthetic},
 };
-use forebay_types::Level;
 use serde_json::Value;
 use std::{fs, path::Path};
 
 #[derive(Clone, Copy)]
 pub(super) struct Release {
     pub(super) name: &'static str,
-    /// The feature level of its new clusters.
-    pub(super) level: Level,
+    pub(super) has_frozen_mounts: bool,
 }
 
 const CLUSTER: [&str; 2] = ["--masters=3", "--workers=2"];
@@ -185,7 +183,7 @@ fn begin_move(world: &World, masters: &str, stall: &Stall) {
 /// Adds rules, a move, a scratch file, a dirty file and locks. Returns the program that holds the locks.
 fn fill(release: Release, world: &World, masters: &str, root: &Path, stall: &Stall) -> Program {
     mount_with_rules(world, masters);
-    if release.level >= Level::V0_4 {
+    if release.has_frozen_mounts {
         freeze(world, masters);
     }
     begin_move(world, masters, stall);
@@ -267,12 +265,7 @@ impl Recorded {
 
     /// Checks what the masters have stored, and lets the move finish.
     fn assert_metadata(&mut self, masters: &str) {
-        let status = run(masters, "upgrade status");
-        let level = self.release.level;
-        assert!(
-            status.contains(&format!("feature level {level} of")),
-            "{status}"
-        );
+        assert_at_floor(masters);
         assert_usage(&self.world, masters);
         tree::assert_as_recorded(&self.world, masters);
         for (name, rule) in RULES {
@@ -281,7 +274,7 @@ impl Recorded {
                 rule
             );
         }
-        if level >= Level::V0_4 {
+        if self.release.has_frozen_mounts {
             let frozen = frozen(masters);
             assert_eq!(frozen["state"], "frozen");
             assert_eq!(frozen["files"], 1);

@@ -1,10 +1,9 @@
 //! What releases have stored opens in this version, from the archives in `e2e/releases`.
 //!
 //! The ignored tests named `record_…` write those archives: `make fixtures RELEASE=0.2` runs them with the program of that
-//! release. The other ignored ones run releases beside this version: `make upgrades`.
+//! release.
 
 pub(crate) mod archive;
-mod beside_0_1;
 mod bucket;
 mod data_0_1;
 mod data_0_2;
@@ -14,48 +13,21 @@ mod features;
 mod refused;
 mod tree;
 
-use crate::{
-    node::program::Program,
-    world::{BUCKET, World, eventually},
-};
-use forebay_testkit::process::{Forebay, Playground, Running, wait_for_end};
-use rustix::{
-    fs::{AtFlags, CWD, StatxFlags, statx},
-    process::{Pid, Signal, kill_process},
-};
-use std::{
-    env,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use crate::world::{BUCKET, World, eventually};
+use forebay_testkit::process::{Forebay, Playground, wait_for_end};
+use forebay_types::Level;
+use rustix::process::{Pid, Signal, kill_process};
+use std::{env, path::PathBuf, time::Duration};
 
 const PATIENCE: Duration = Duration::from_secs(40);
 
 /// The file in a world with the key that seals credentials.
 const KEY: &str = "seal-key";
 
-/// The program of a release, as `make releases` has built it.
+/// The program of a release, as `make release-0.N` has built it.
 pub(crate) fn program(release: &str) -> PathBuf {
     let releases = env::var_os("RELEASES").expect("run this test with: make upgrades");
     PathBuf::from(releases).join(release).join("bin/forebay")
-}
-
-/// Waits until a FUSE host of version 0.2 has finished with a file that was written.
-pub(crate) fn await_closed_by_0_2(path: &Path) {
-    eventually("the file is closed", PATIENCE, || {
-        // Without a request for the attributes, a draft shows its node id, which has the top bit set.
-        let found = statx(CWD, path, AtFlags::STATX_DONT_SYNC, StatxFlags::INO);
-        found.unwrap().stx_ino < 1 << 63
-    });
-}
-
-/// Stops a FUSE host of version 0.2, and runs a line that the kernel has to serve by itself. The host stays stopped.
-pub(crate) fn run_in_passthrough(host: &Running, program: &mut Program, line: &str) {
-    host.signal(Signal::STOP);
-    program.send(line);
-    eventually(&format!("{line} needs no FUSE host"), PATIENCE, || {
-        program.try_answer().is_some_and(|answer| answer == "ok")
-    });
 }
 
 /// The addresses of all masters.
@@ -74,6 +46,14 @@ pub(crate) fn command(masters: &str, words: &str) -> Forebay {
 /// What that command prints; it must succeed.
 pub(crate) fn run(masters: &str, words: &str) -> String {
     command(masters, words).output().unwrap()
+}
+
+/// The first leader has raised the feature level.
+#[track_caller]
+fn assert_at_floor(masters: &str) {
+    let report = run(masters, "upgrade status");
+    let raised = format!("feature level {} of", Level::FLOOR);
+    assert!(report.contains(&raised), "{report}");
 }
 
 #[track_caller]

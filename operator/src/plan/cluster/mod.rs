@@ -152,6 +152,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
     findings.extend(blocked.filter(|_| deleting));
     let apply = observed
         .seal
+        .filter(|_| !awaits_floor(observed))
         .map(|seal| objects(observed, &membership, seal));
     let mut keep: BTreeSet<_> = refused(observed).flat_map(worker::names).collect();
     if cluster.spec.gateway.is_some() {
@@ -181,6 +182,24 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
             .min(),
         ..Plan::default()
     }
+}
+
+/// Whether pods must keep their image, because the feature level is below the floor, or is about to be known. Without a
+/// leader there is nothing to interrupt: the first new one raises the level.
+fn awaits_floor(observed: &Observed<'_>) -> bool {
+    let view = observed.view;
+    // Another image may be that of the previous release, through which the cluster passes.
+    let pinned = observed.cluster.spec.image.as_deref();
+    let is_ours = pinned.is_none_or(|image| image == observed.image);
+    let template = observed
+        .masters
+        .and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
+    let image = template.and_then(|pod| pod.containers.first()?.image.as_deref());
+    let is_unknown = view.quorum.is_none()
+        && (view.leaderless_since.is_none() || view.grace(observed.now).is_some());
+    is_ours
+        && image.is_some_and(|image| image != observed.image)
+        && (view.below_floor.is_some() || is_unknown)
 }
 
 /// Masters and workers are deleted at once, with all other objects that the cluster owns.

@@ -20,6 +20,7 @@ use forebay_crds::{
     CacheClusterStatus, CacheClusterSummary, DrainStatus, MastersStatus, Medium, TierStatus,
     UpdateStrategyType, UsedBy, WorkerGroup, WorkerGroupStatus,
 };
+use forebay_types::Level;
 use k8s_openapi::api::apps::v1::{DaemonSet, StatefulSet};
 use kube::ResourceExt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -291,6 +292,13 @@ fn degraded(
     let observed = facts.observed;
     let names = Names::of(observed.cluster);
     let mut found: Vec<(Reason, String)> = Vec::new();
+    if let Some(why) = &observed.view.below_floor {
+        let message = format!(
+            "the upgrade waits for feature level {}: {why}",
+            Level::FLOOR
+        );
+        found.push((Reason::UpgradePending, message));
+    }
     let masters = status.masters.clone().unwrap_or_default();
     let wanted = facts.membership.replicas;
     if masters.ready < wanted {

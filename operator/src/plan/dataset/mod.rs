@@ -61,8 +61,6 @@ pub struct Observed<'a> {
     pub tokens: &'a auth::Tokens,
     /// Absent: this operator receives no events of under stores.
     pub webhook: Option<&'a events::Endpoint>,
-    /// Workers of a version before 0.2.0 may be running. They could not use a mount that this operator has changed.
-    pub is_upgrading: bool,
     /// The last call for each path.
     pub attempts: &'a BTreeMap<String, Attempt>,
     /// The volume that was created or adopted for the claim with its name.
@@ -413,9 +411,7 @@ fn mounts(
         for (name, value) in implied_options(observed, cluster, mount) {
             wanted.options.entry(name).or_insert(value);
         }
-        let trouble = if observed.is_upgrading && table.contains_key(&wanted.path) {
-            Some(Standing::Pending)
-        } else if mount.is_scratch() {
+        let trouble = if mount.is_scratch() {
             scratch::check(dataset, cluster).err()
         } else {
             reach::check(dataset, cluster, mount)

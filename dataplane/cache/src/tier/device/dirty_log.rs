@@ -315,7 +315,7 @@ mod tests {
         let mut file = device.create_unnamed().unwrap();
         file.write_all(bytes.as_bytes()).unwrap();
         device
-            .keep_pending(&file, record.as_bytes(), (false, true))
+            .keep_pending(&file, record.as_bytes(), false)
             .unwrap();
         file
     }
@@ -341,11 +341,9 @@ mod tests {
         let device = Device::open(dir.path()).unwrap();
         let [_, b, c] = ["a", "b", "c"].map(|name| keep(&device, name, "1"));
         for _ in 0..40 {
-            device
-                .keep_pending(&b, &vec![0; 1 << 20], (false, true))
-                .unwrap();
+            device.keep_pending(&b, &vec![0; 1 << 20], false).unwrap();
         }
-        device.keep_pending(&b, b"2", (true, true)).unwrap();
+        device.keep_pending(&b, b"2", true).unwrap();
         device.remove_pending(c.metadata().unwrap().ino()).unwrap();
         assert!(dir.path().join(DIRTY_LOG).metadata().unwrap().len() < 2 * GROWTH);
         drop(device);
@@ -378,7 +376,7 @@ mod tests {
             let dir = tempfile::tempdir().unwrap();
             let device = Device::open(dir.path()).unwrap();
             let [_, b] = ["a", "b"].map(|name| keep(&device, name, "1"));
-            device.keep_pending(&b, b"2", (false, true)).unwrap();
+            device.keep_pending(&b, b"2", false).unwrap();
             drop(device);
             let mut log = fs::read(dir.path().join(DIRTY_LOG)).unwrap();
             log[at] ^= 1;

@@ -1,7 +1,7 @@
-//! The directory `pending` of a tier: content that its under store does not have yet, each with a record file.
-//! From feature level 2 on, new content goes to the [log](super::dirty_log) instead.
+//! The directory `pending` of a tier: dirty content that was stored with a record file beside it. Such content stays
+//! here until it is uploaded. New content goes to the [log](super::dirty_log).
 
-use super::{Device, give_name};
+use super::Device;
 use crate::{
     only_copy::dirty::DirtyFile,
     tier::{
@@ -9,7 +9,6 @@ use crate::{
         renumber::renumber,
     },
 };
-use rustix::{fs, io::Errno};
 use std::{
     fs::File,
     io::{self, Write as _},
@@ -24,20 +23,13 @@ impl Device {
         &self,
         file: &File,
         record: &[u8],
-        (is_durable, has_log): (bool, bool),
+        is_durable: bool,
     ) -> io::Result<()> {
         let metadata = file.metadata()?;
         let path = self.pending_path(metadata.ino());
-        if self.log.path(metadata.ino()).is_some()
-            || has_log && (metadata.nlink() == 0 || !path.exists())
-        {
+        if self.log.path(metadata.ino()).is_some() || metadata.nlink() == 0 || !path.exists() {
             return self.log.keep(file, metadata.ino(), record, is_durable);
         }
-        let is_new = match give_name(file, fs::CWD, &path) {
-            Ok(()) => true,
-            Err(Errno::EXIST) => false,
-            Err(error) => return Err(error.into()),
-        };
         let written = path.with_extension(NEXT_RECORD);
         let write = || {
             let mut new = File::create(&written)?;
@@ -55,9 +47,6 @@ impl Device {
         write().inspect_err(|_| {
             // On a full disk, nothing may stay that nobody removes.
             let _ = std::fs::remove_file(&written);
-            if is_new {
-                let _ = std::fs::remove_file(&path);
-            }
         })
     }
 

@@ -70,7 +70,7 @@ async fn answer_reader(
         return reply.value(&backing.opened(handle, quiet));
     }
     // The read-ahead of the kernel would fetch the columns that a query skips.
-    let direct = flag_if(fs.reads_pieces(inode.handle()), direct);
+    let direct = flag_if(inode.handle().is_fetched_by_column(), direct);
     // Only the kernel itself changes the content of a node: what the page cache has of it stays right.
     let keep = flag_if(own, fopen::KEEP_CACHE);
     reply.value(&OpenOut::new(handle, quiet | direct | keep));
@@ -205,24 +205,14 @@ impl Adapter {
                 // The file has changed, so the masters are not asked.
                 let _ = fs.clear_set_ids(node).await;
             }
-            match opened {
-                Opened::Passthrough(backing) => {
-                    // Each of these writes must be saved, or may end after its call.
-                    let needs_host = flags.intersects(OFlags::SYNC | OFlags::DIRECT);
-                    reply.value(
-                        &backing.opened(handle, quiet | flag_if(needs_host, fopen::DIRECT_IO)),
-                    );
-                }
-                Opened::Served { keep_cache } => {
-                    if let (false, Some(session)) = (keep_cache, device.get()) {
-                        forget_attributes(session, node);
-                    }
-                    // Those who opened the published version read through the page cache, so writes go there, too.
-                    let direct = flag_if(writer.is_none() || !fs.inodes().is_open(node), direct);
-                    let keep = flag_if(keep_cache, fopen::KEEP_CACHE);
-                    reply.value(&OpenOut::new(handle, quiet | direct | keep));
-                }
+            let Opened { keep_cache } = opened;
+            if let (false, Some(session)) = (keep_cache, device.get()) {
+                forget_attributes(session, node);
             }
+            // Those who opened the published version read through the page cache, so writes go there, too.
+            let direct = flag_if(writer.is_none() || !fs.inodes().is_open(node), direct);
+            let keep = flag_if(keep_cache, fopen::KEEP_CACHE);
+            reply.value(&OpenOut::new(handle, quiet | direct | keep));
         });
     }
 

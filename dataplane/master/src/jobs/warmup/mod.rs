@@ -7,7 +7,6 @@ mod proof;
 mod run;
 
 use super::{context::JobContext, dispatch::Copies, load::Load};
-use crate::upgrade::Upgrade;
 use bytes::Bytes;
 use follow::Follow;
 use forebay_meta::{Command, Following, Warmup, WarmupEnd, WarmupSpec};
@@ -18,10 +17,9 @@ use forebay_namespace::{
         walk::Filter,
     },
     paths::segments,
-    ports::{Journal as _, Levels as _},
+    ports::Journal as _,
 };
 use forebay_proto::v1::{self, warmups_response};
-use forebay_types::Level;
 use list::LastRead;
 use parking_lot::Mutex;
 use pins::Unpin;
@@ -32,7 +30,6 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 #[derive(Clone)]
 pub(crate) struct Warmups {
     context: JobContext,
-    upgrade: Arc<Upgrade>,
     /// Held while the jobs are reconciled with the recorded warm-ups.
     reconciling: Arc<Mutex<()>>,
     /// How many workers there were when the runs in progress began.
@@ -51,10 +48,9 @@ struct Subject {
 
 impl Warmups {
     /// Continues the warm-ups of previous leaders.
-    pub(crate) fn new(context: JobContext, upgrade: Arc<Upgrade>) -> Result<Warmups> {
+    pub(crate) fn new(context: JobContext) -> Result<Warmups> {
         let warmups = Warmups {
             context,
-            upgrade,
             reconciling: Arc::default(),
             workers: Arc::default(),
             lists: Arc::default(),
@@ -73,17 +69,11 @@ impl Warmups {
         follow: bool,
     ) -> Result<()> {
         Filter::new(&spec.include)?;
-        if follow {
-            let raised = self.upgrade.raise(Level::V0_3).await;
-            raised.map_err(|error| error.context("cannot follow new files yet"))?;
-        }
         let following = follow.then(|| following(&name, &run, false));
         let start = match list {
             None => Command::StartWarmup { name, run, spec },
             Some(list) => {
                 segments(&list)?;
-                let raised = self.upgrade.raise(Level::V0_5).await;
-                raised.map_err(|error| error.context("cannot load a list of files yet"))?;
                 let spec = Box::new(spec);
                 Command::StartListedWarmup {
                     name,

@@ -102,7 +102,7 @@ async fn lacking(load: &Load, worker: &WorkerInfo, share: &Share) -> Result<Vec<
     Ok(lacking)
 }
 
-/// Workers before version 0.4 report only the bytes.
+/// Whether a worker has these pages, which lie in one extent.
 fn has(found: &stat_response::File, size: u64, pages: &Range<PageIndex>) -> bool {
     let bytes = bytes_of(pages.clone(), size);
     found.cached_bytes >= bytes.end - bytes.start

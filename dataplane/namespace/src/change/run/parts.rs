@@ -147,8 +147,6 @@ impl Runner {
             put: Some(to),
             start,
             end,
-            // A worker of version 0.3 would ignore `put`. It reads these two, and declines.
-            generations: vec![0, 0],
             ..CopyTask::default()
         };
         let (_permits, permitted) = mpsc::channel(1);

@@ -53,8 +53,6 @@ impl Work for Runs {
         }
         let workers = &self.moves.context.workers;
         workers.staffed().await;
-        // Those of version 0.3 do not check the generation of a task, and learn of the second store with their next heartbeat.
-        workers.reported().await;
         let mut early_runs = 0;
         let mut verifies = self.is_requested;
         loop {

@@ -106,14 +106,13 @@ impl Objects {
                     is_provisional,
                 })
             }
-            // Masters of version 0.3 lack the call.
-            Some(Err(error)) if error.code != Code::Unsupported => {
+            Some(Err(error)) => {
                 if error.code == Code::Stale {
                     namespace.distrust(attr.ino);
                 }
                 Err(error)
             }
-            _ => Ok(plain(object::headers(&namespace.xattrs(attr).await?))),
+            None => Ok(plain(object::headers(&namespace.xattrs(attr).await?))),
         }
     }
 

@@ -87,13 +87,7 @@ impl Objects {
                     .or(Some(found)))
             }
             Some(Ok((found, _))) => Ok(found),
-            Some(Err(error)) if error.code != Code::Unsupported => Err(error),
-            // Masters before version 0.5 lack the call.
-            Some(Err(_)) if is_path => {
-                self.catch_up().await?;
-                self.find(path).await
-            }
-            Some(Err(_)) => Ok(None),
+            Some(Err(error)) => Err(error),
             None => {
                 let known = if is_path {
                     self.find(path).await?
@@ -109,19 +103,11 @@ impl Objects {
         }
     }
 
-    /// `InvalidArgument` for a key that is no path if its store takes only paths, or if the leader has a version before 0.5,
-    /// which would change `a/b` instead of `a//b`.
+    /// `InvalidArgument` for a key that is no path if its store takes only paths.
     pub async fn require_distinct(&self, path: &str) -> Result<()> {
         if is_path(path) {
             return Ok(());
         }
-        match Box::pin(self.ask_leader(path, true)).await {
-            Err(error) if error.code == Code::Unsupported => {
-                let text = "a key that is no path needs masters of version 0.5: upgrade them";
-                return Err(Error::new(Code::InvalidArgument, text));
-            }
-            found => found?,
-        };
         match Box::pin(self.prepare(path, KeyCondition::default(), "")).await {
             Err(error) if error.code == Code::InvalidArgument => Err(error),
             // The change itself reports anything else that concerns it.

@@ -154,43 +154,43 @@ fn the_worker_takes_over(versions: Versions) {
 }
 
 #[test]
-#[ignore = "needs the releases: make upgrades"]
+#[ignore = "needs the last release: make upgrade-processes"]
 fn files_of_a_new_host_survive_kills_with_old_workers() {
     files_survive_kills(NEW_HOST);
 }
 
 #[test]
-#[ignore = "needs the releases: make upgrades"]
+#[ignore = "needs the last release: make upgrade-processes"]
 fn files_of_a_new_host_survive_kills_with_old_workers_and_masters() {
     files_survive_kills(ONLY_NEW_HOST);
 }
 
 #[test]
-#[ignore = "needs the releases: make upgrades"]
+#[ignore = "needs the last release: make upgrade-processes"]
 fn files_of_an_old_host_survive_kills_with_new_workers() {
     files_survive_kills(OLD_HOST);
 }
 
 #[test]
-#[ignore = "needs the releases: make upgrades"]
+#[ignore = "needs the last release: make upgrade-processes"]
 fn files_of_a_new_host_follow_their_directory_with_old_workers() {
     files_follow_their_directory(NEW_HOST);
 }
 
 #[test]
-#[ignore = "needs the releases: make upgrades"]
+#[ignore = "needs the last release: make upgrade-processes"]
 fn files_of_an_old_host_follow_their_directory_with_new_workers() {
     files_follow_their_directory(OLD_HOST);
 }
 
 #[test]
-#[ignore = "needs the releases: make upgrades"]
+#[ignore = "needs the last release: make upgrade-processes"]
 fn an_old_worker_uploads_the_files_of_a_new_host_without_successor() {
     the_worker_takes_over(NEW_HOST);
 }
 
 #[test]
-#[ignore = "needs the releases: make upgrades"]
+#[ignore = "needs the last release: make upgrade-processes"]
 fn a_new_worker_uploads_the_files_of_an_old_host_without_successor() {
     the_worker_takes_over(OLD_HOST);
 }

@@ -1,10 +1,7 @@
 //! A FUSE host takes over from one of another version while programs have files open.
 
 use super::{Cluster, Version, Version::*};
-use crate::{
-    node::{in_place::content, program::Program, *},
-    releases::{await_closed_by_0_2, run, run_in_passthrough},
-};
+use crate::node::{in_place::content, program::Program, *};
 use forebay_testkit::s3::{Backend as _, FaultHandle};
 
 /// The volumes: their directories in the under store, and how they write.
@@ -53,12 +50,6 @@ impl User {
         self.program.run(&format!("{line} # in {}", self.dir));
     }
 
-    /// Runs a line that proves that a file is in passthrough.
-    fn run_without_host(&mut self, node: &Node, line: &str) {
-        run_in_passthrough(&node.process, &mut self.program, line);
-        node.process.signal(Signal::CONT);
-    }
-
     /// With `write=back`, keeps the files dirty whose names start with "dirty".
     fn refuse_uploads(&self, node: &Node) -> Option<FaultHandle> {
         (self.dir != THROUGH).then(|| node.refuse_uploads(&format!("{}/dirty", self.dir)))
@@ -79,17 +70,6 @@ impl User {
         });
         saved.collect()
     }
-
-    /// Maps a file as `m`, and syncs "ab" at its start. With one copy, version 0.2 gives it a guard and notices nothing.
-    fn map(&mut self, node: &Node) {
-        self.run("mapped = os.open('mapped', O_RDWR); m = mmap.mmap(mapped, 0)");
-        let sync = "m[:2] = b'ab'; m.flush()";
-        if self.dir == ONE_COPY {
-            self.run_without_host(node, sync);
-        } else {
-            self.run(sync);
-        }
-    }
 }
 
 fn upgrade(workers: Version, signal: Signal, dir: &'static str) {
@@ -97,18 +77,18 @@ fn upgrade(workers: Version, signal: Signal, dir: &'static str) {
     let node = &cluster.node;
     let mut user = User::start(node, dir, &[]);
     user.run("write('cached', b'0123')");
-    await_closed_by_0_2(&user.at.join("cached"));
 
     user.run("read('cached'); reader = os.open('cached', O_RDONLY)");
     user.run("posix_fadvise(reader, 0, 0, POSIX_FADV_DONTNEED)");
-    user.run_without_host(node, "assert os.read(reader, 2) == b'01'");
+    user.run("assert os.read(reader, 2) == b'01'");
     let refusal = user.refuse_uploads(node);
     user.run("new = os.open('new', O_WRONLY | O_CREAT); os.write(new, b'a')");
     user.run("write('dirty', b'a'); write('dirty-open', b'a')");
     user.run("dirty = os.open('dirty-open', O_WRONLY | O_APPEND)");
     user.run("large = os.open('large', O_WRONLY); os.write(large, b'a')");
-    user.run_without_host(node, "os.write(large, b'b')");
-    user.map(node);
+    user.run("os.write(large, b'b')");
+    user.run("mapped = os.open('mapped', O_RDWR); m = mmap.mmap(mapped, 0)");
+    user.run("m[:2] = b'ab'; m.flush()");
 
     cluster.replace_host(New, signal);
     user.run("assert os.read(reader, 1) == b'2' and read('dirty') == b'a'");
@@ -134,65 +114,23 @@ fn upgrade(workers: Version, signal: Signal, dir: &'static str) {
 }
 
 #[test]
-#[ignore = "needs the releases: make upgrades"]
+#[ignore = "needs the last release: make upgrade-processes"]
 fn a_new_host_saves_the_open_files_of_an_old_one_that_writes_through() {
     upgrade(New, Signal::TERM, THROUGH);
 }
 
 #[test]
-#[ignore = "needs the releases: make upgrades"]
+#[ignore = "needs the last release: make upgrade-processes"]
 fn a_new_host_saves_the_open_files_of_an_old_one_with_two_copies() {
     upgrade(New, Signal::TERM, BACK);
     upgrade(Old, Signal::KILL, BACK);
 }
 
 #[test]
-#[ignore = "needs the releases: make upgrades"]
+#[ignore = "needs the last release: make upgrade-processes"]
 fn a_new_host_saves_the_open_files_of_an_old_one_with_one_copy() {
     upgrade(Old, Signal::KILL, ONE_COPY);
     upgrade(Old, Signal::TERM, ONE_COPY);
-}
-
-/// Kills all processes of the node, and starts a new worker. It has to upload the mapped file with this `start`.
-fn assert_survives_a_reboot(mut cluster: Cluster, user: User, start: &str) {
-    let worker = cluster.members("worker").remove(0);
-    cluster.signal(&worker, Signal::KILL);
-    cluster.node.process.kill();
-    cluster.node.keeper.kill();
-    user.program.end();
-    unmount(&user.at, UnmountFlags::DETACH).unwrap();
-    cluster.launch(&worker, &New.program());
-    let keys = ["large", "mapped"].map(|name| format!("{ONE_COPY}/{name}"));
-    cluster.node.await_object(&keys[1], &content(start));
-    cluster.assert_clean_with(&keys);
-}
-
-#[test]
-#[ignore = "needs the releases: make upgrades"]
-fn a_new_worker_uploads_what_a_guard_has_left_after_a_reboot() {
-    let cluster = Cluster::upgraded(New, Old, Old);
-    let mut user = User::start(&cluster.node, ONE_COPY, &[]);
-    user.run("mapped = os.open('mapped', O_RDWR); m = mmap.mmap(mapped, 0)");
-    let sync = "m[:2] = b'ab'; m.flush()";
-    run_in_passthrough(&cluster.node.process, &mut user.program, sync);
-    assert_survives_a_reboot(cluster, user, "ab");
-}
-
-#[test]
-#[ignore = "needs the releases: make upgrades"]
-fn what_an_inherited_mapping_syncs_survives_a_reboot() {
-    let mut cluster = Cluster::upgraded(New, Old, Old);
-    let mut user = User::start(&cluster.node, ONE_COPY, &[]);
-    user.map(&cluster.node);
-    cluster.replace_host(New, Signal::TERM);
-    user.run("fsync(mapped)");
-    let key = format!("{ONE_COPY}/mapped");
-    cluster.node.await_object(&key, &content("ab"));
-    eventually("nothing is dirty", PATIENCE, || {
-        cluster.node.dirty("/ns/one-copy").is_none()
-    });
-    user.run("m[2:3] = b'c'; m.flush()");
-    assert_survives_a_reboot(cluster, user, "abc");
 }
 
 fn roll_back(others: Version, signal: Signal, dir: &'static str) {
@@ -217,8 +155,6 @@ fn roll_back(others: Version, signal: Signal, dir: &'static str) {
     user.run("write('dirty', b'a'); write('dirty-read', b'a'); write('dirty-open', b'a')");
     user.run("dirty_reader = os.open('dirty-read', O_RDONLY)");
     user.run("dirty = os.open('dirty-open', O_WRONLY | O_TRUNC); os.write(dirty, b'b')");
-    let status = run(&cluster.masters(), "upgrade status");
-    assert!(status.contains("feature level 0 of"), "{status}");
 
     if matches!(others, Old) {
         cluster.replace("master", Old);
@@ -265,42 +201,19 @@ fn roll_back(others: Version, signal: Signal, dir: &'static str) {
 }
 
 #[test]
-#[ignore = "needs the releases: make upgrades"]
+#[ignore = "needs the last release: make upgrade-processes"]
 fn an_old_host_saves_the_open_files_of_a_new_one_that_writes_through() {
     roll_back(New, Signal::TERM, THROUGH);
 }
 
 #[test]
-#[ignore = "needs the releases: make upgrades"]
+#[ignore = "needs the last release: make upgrade-processes"]
 fn an_old_host_saves_the_open_files_of_a_new_one_with_two_copies() {
     roll_back(Old, Signal::TERM, BACK);
 }
 
 #[test]
-#[ignore = "needs the releases: make upgrades"]
+#[ignore = "needs the last release: make upgrade-processes"]
 fn an_old_host_saves_the_open_files_of_a_killed_new_one_with_one_copy() {
     roll_back(New, Signal::KILL, ONE_COPY);
-}
-
-#[test]
-#[ignore = "needs the releases: make upgrades"]
-fn a_new_host_applies_the_writes_that_an_old_one_has_queued() {
-    let mut cluster = Cluster::upgraded(New, New, Old);
-    let node = &cluster.node;
-    let user = User::start(node, THROUGH, &[]);
-    let mut program = large_writes::writing(&user.at);
-    let immutable = large_writes::Immutable::set(&node.process);
-    program.run("put(b'a')");
-    eventually("the write stays in the queue", PATIENCE, || {
-        node.process.stderr().contains("a queued write failed")
-    });
-    drop(immutable);
-    cluster.replace_host(New, Signal::KILL);
-    program.run("os.pwrite(fd, b'b', START)");
-    // The next host does not repeat the write over that.
-    cluster.replace_host(New, Signal::KILL);
-    program.run("os.close(fd)");
-    let mut expected = large_writes::content("a");
-    expected[large_writes::content("").len()] = b'b';
-    assert!(cluster.node.object("through/file") == Some(expected));
 }

@@ -1,35 +1,12 @@
-//! Renames of open files at feature level 0, where a renamed file gets a new inode.
+//! A new FUSE host renames open files at masters of both versions.
 
 use super::{Cluster, Version::*};
-use crate::{
-    node::{
-        program::Program,
-        renamed_elsewhere::*,
-        write_back::RECOVERY,
-        writing::{volume_at, writable_volume},
-        *,
-    },
-    releases::run,
+use crate::node::{
+    program::Program, renamed_elsewhere::RENAME_DIRECTORY, writing::writable_volume, *,
 };
 
 #[test]
-#[ignore = "needs the releases: make upgrades"]
-fn a_writer_does_not_replace_the_version_of_another_node() {
-    for rename in [RENAME_FILE, RENAME_DIRECTORY] {
-        rename_after_overwrite(&Cluster::upgraded(New, New, New).node, FSYNC, 0, rename);
-    }
-}
-
-#[test]
-#[ignore = "needs the releases: make upgrades"]
-fn a_writer_does_not_replace_the_version_of_another_tool() {
-    for rename in [RENAME_DIRECTORY, RENAME_FILE] {
-        rename_after_overwrite_in_store(&Cluster::upgraded(New, New, New).node, rename);
-    }
-}
-
-#[test]
-#[ignore = "needs the releases: make upgrades"]
+#[ignore = "needs the last release: make upgrade-processes"]
 fn a_writer_continues_its_own_version() {
     for masters in [Old, New] {
         let cluster = Cluster::upgraded(masters, masters, New);
@@ -46,23 +23,4 @@ fn a_writer_continues_its_own_version() {
         node.await_object("new/log", ("1".repeat(3_000_000) + "23").as_bytes());
         node.await_object("new/unfetched", b"Abc");
     }
-}
-
-#[test]
-#[ignore = "needs the releases: make upgrades"]
-fn a_dirty_file_is_stored_below_the_old_name_when_another_node_has_renamed_its_directory() {
-    let cluster = Cluster::upgraded(New, New, New);
-    let node = &cluster.node;
-    node.world.put_bytes("x/old/below/log", b"1");
-    let mut writer = Program::start(&writable_volume(node, "back"));
-    writer.run("log = open('old/below/log', 'ab', 0)");
-    Program::start(&node.attach(&volume_at(node, 1)).unwrap()).run(RENAME_DIRECTORY);
-    writer.run("log.write(b'2'); log.close()");
-    eventually("it is stored", RECOVERY, || {
-        let copies = run(&cluster.masters(), "fs ls -R /");
-        copies.contains("log.conflict-")
-    });
-    node.await_clean();
-    assert!(!run(&cluster.masters(), "fs problems /").contains("unsent"));
-    node.await_object("new/below/log", b"1");
 }

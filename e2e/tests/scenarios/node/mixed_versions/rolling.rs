@@ -1,4 +1,4 @@
-//! A cluster of release 0.3 or later is upgraded process by process under load, and rolled back.
+//! A cluster of the last release is upgraded process by process under load, and rolled back.
 
 use super::*;
 use crate::node::{
@@ -6,38 +6,37 @@ use crate::node::{
     writing::writable_volume,
 };
 use forebay_types::Level;
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
-/// `level` is the feature level of the release.
-pub(super) fn in_both_orders(release: &str, level: Level) {
-    let old = program(release);
-    let new = forebay().unwrap();
-    let is_0_3 = level == Level::V0_3;
+#[test]
+#[ignore = "needs the last release: make upgrade-processes"]
+fn it_is_upgraded_and_rolled_back_in_both_orders() {
+    let [old, new] = [Version::Old, Version::New].map(Version::program);
     let mut cluster = Cluster::under_load(&old);
     cluster.assert_works();
     for program in [&new, &old] {
         cluster.roll("master", program);
-        roll_workers(&mut cluster, program, is_0_3 && *program == new);
+        cluster.roll("worker", program);
         cluster.roll_host(program);
         cluster.roll_keeper(program);
     }
     for program in [&new, &old] {
         cluster.roll_keeper(program);
         cluster.roll_host(program);
-        roll_workers(&mut cluster, program, is_0_3 && *program == old);
+        cluster.roll("worker", program);
         cluster.roll("master", program);
     }
     let status = run(&cluster.masters(), "upgrade status");
     assert!(
-        status.contains(&format!("feature level {level} of")),
+        status.contains(&format!("feature level {} of", Level::FLOOR)),
         "{status}"
     );
     cluster.finish();
 }
 
-/// `dirty_dir` is where a tier has its dirty files at the feature level of the release.
-pub(super) fn write_in_each_mixture(release: &str, dirty_dir: &str) {
-    let programs = [program(release), forebay().unwrap()];
+#[test]
+#[ignore = "needs the last release: make upgrade-processes"]
+fn changes_reach_holder_and_store_in_each_mixture_of_versions() {
+    let programs = [Version::Old, Version::New].map(Version::program);
     for mixture in 1..8_usize {
         let [host, origin, holder] = [0, 1, 2].map(|bit| &programs[(mixture >> bit) & 1]);
         let mut cluster = Cluster {
@@ -54,7 +53,7 @@ pub(super) fn write_in_each_mixture(release: &str, dirty_dir: &str) {
         node.process = daemon_of(host, "node", &node.world.dir.path().join("node.toml"));
         let mut program = writer(node, &writable_volume(node, "back"));
         node.await_workers();
-        let (refusal, replicas) = (node.refuse_uploads(""), node.cache(1, dirty_dir));
+        let (refusal, replicas) = (node.refuse_uploads(""), node.cache(1, "dirty"));
         for change in [
             "put(0, 20 * M)",
             "put(20 * M, 4096)",
@@ -80,31 +79,5 @@ pub(super) fn write_in_each_mixture(release: &str, dirty_dir: &str) {
                 "mixture {mixture}: {line}"
             );
         }
-    }
-}
-
-/// A FUSE host of version 0.3 fails a call that it sends at the moment when its worker ends, so programs pause for that.
-fn roll_workers(cluster: &mut Cluster, program: &std::path::Path, has_old_host: bool) {
-    if !has_old_host {
-        return cluster.roll("worker", program);
-    }
-    let signal = |cluster: &Cluster, signal| {
-        for load in &cluster.loads {
-            kill_process(Pid::from_child(load), signal).unwrap();
-        }
-    };
-    for member in cluster.members("worker") {
-        signal(cluster, Signal::STOP);
-        for load in &cluster.loads {
-            waitid(
-                WaitId::Pid(Pid::from_child(load)),
-                WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT,
-            )
-            .unwrap();
-        }
-        cluster.stop(&member);
-        cluster.launch(&member, program);
-        signal(cluster, Signal::CONT);
-        cluster.assert_works();
     }
 }

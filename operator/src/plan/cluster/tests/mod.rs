@@ -1,4 +1,5 @@
 mod erasure;
+mod floor;
 mod gateway;
 mod losses;
 mod objects;

@@ -189,7 +189,6 @@ impl Case {
                 namespace: "system".to_owned(),
                 authority: "PEM".to_owned(),
             }),
-            is_upgrading: false,
             attempts: &self.attempts,
             volume: self.volume.as_ref(),
             claim: self.claim.as_ref(),
