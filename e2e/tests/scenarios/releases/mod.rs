@@ -9,6 +9,7 @@ mod data_0_1;
 mod data_0_2;
 mod data_0_3;
 mod data_0_4;
+mod data_0_5;
 mod features;
 mod refused;
 mod tree;
