@@ -59,7 +59,7 @@ struct Files;
 impl FileRead for Files {
     /// Without waiting, because stores are opened synchronously. The files are small and local.
     async fn file_read(&self, path: &str) -> Result<Vec<u8>> {
-        let read = input::read(path).map(as_aws_reads_it);
+        let read = input::read(path).map(|file| as_aws_reads_it(input::decode(&file)));
         read.map_err(|e| Error::unexpected(format!("cannot read {path}")).with_source(e))
     }
 }
@@ -69,7 +69,7 @@ fn as_aws_reads_it(file: Vec<u8>) -> Vec<u8> {
     let Ok(text) = std::str::from_utf8(&file) else {
         return file;
     };
-    let lines = text.trim_start_matches('\u{feff}').lines();
+    let lines = text.lines();
     let mut content = lines
         .clone()
         .map(str::trim)

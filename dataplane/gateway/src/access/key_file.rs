@@ -77,10 +77,7 @@ fn parse(text: &str) -> Option<KeyFile> {
     let value = |wanted| {
         text.lines().find_map(|line| {
             let (name, value) = line.split_once('=')?;
-            let name = name
-                .trim_start_matches('\u{feff}')
-                .trim()
-                .trim_start_matches("export ");
+            let name = name.trim().trim_start_matches("export ");
             let value = value.trim().trim_matches(['"', '\'']);
             (name.eq_ignore_ascii_case(wanted) && !value.is_empty()).then(|| value.to_owned())
         })
@@ -106,8 +103,9 @@ mod tests {
             "\u{feff}export AWS_ACCESS_KEY_ID='a'\r\nexport AWS_SECRET_ACCESS_KEY=\"b=\"\r\n",
             "[default]\naws_access_key_id = a\naws_secret_access_key = b=",
         ] {
+            fs::write(&path, text).unwrap();
             assert_eq!(
-                parse(text).unwrap().variables(),
+                KeyFile::open(&path).unwrap().variables(),
                 "AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b=\n"
             );
         }

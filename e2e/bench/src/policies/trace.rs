@@ -2,6 +2,7 @@
 
 use super::workload::{Workload, request};
 use anyhow::{Context, ensure};
+use forebay_types::input;
 use std::{collections::HashMap, fs, path::Path};
 
 /// A trace is held in memory.
@@ -13,7 +14,7 @@ pub(super) fn read(path: &Path) -> anyhow::Result<Workload> {
             fs::metadata(path)?.len() <= MAX_BYTES,
             "it is larger than 1 GiB: use a part of it"
         );
-        parse(&String::from_utf8_lossy(&fs::read(path)?))
+        parse(&fs::read(path)?)
     };
     let workload = read().with_context(|| format!("cannot read the trace {}", path.display()))?;
     Ok(Workload {
@@ -23,9 +24,11 @@ pub(super) fn read(path: &Path) -> anyhow::Result<Workload> {
 }
 
 /// A key keeps the size with which it came first.
-fn parse(text: &str) -> anyhow::Result<Workload> {
+fn parse(file: &[u8]) -> anyhow::Result<Workload> {
+    let text = input::decode(file);
+    let text = String::from_utf8_lossy(&text);
     let (mut known, mut requests) = (HashMap::new(), Vec::new());
-    for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+    for (index, line) in text.lines().enumerate() {
         let mut fields = line.split([',', ' ', '\t']).filter(|it| !it.is_empty());
         let Some(key) = fields.next() else { continue };
         let size = fields.next().map_or(Ok(1), str::parse::<u64>).ok();
@@ -54,9 +57,9 @@ mod tests {
 
     #[test]
     fn keys_may_have_sizes() {
-        let workload = parse("\u{feff}a, 10\r\n\nb\na 99\n").unwrap();
+        let workload = parse("\u{feff}a, 10\r\n\nb\na 99\n".as_bytes()).unwrap();
         assert_eq!((workload.requests.len(), workload.bytes()), (3, 11));
-        let error = parse("a\nb,big").err().unwrap().to_string();
+        let error = parse(b"a\nb,big").err().unwrap().to_string();
         assert!(error.starts_with("line 2: write KEY"), "{error}");
     }
 }
