@@ -26,6 +26,7 @@ pub mod name;
 pub mod object;
 pub mod op;
 pub mod page;
+pub mod path_list;
 pub mod policy;
 pub mod principal;
 pub mod proof;

@@ -70,7 +70,7 @@ fn a_list_may_come_from_windows_and_an_endless_input_is_refused() {
     }
     let _local = world.local("64MiB", &[]);
     let list = world.dir.path().join("list");
-    fs::write(&list, "\u{feff}a\r\nb\r\n").unwrap();
+    fs::write(&list, "\u{feff}a\r\n\r\nb\r").unwrap();
     assert!(ahead(&world.mount_point(), &list).status.success());
     eventually("both are loaded", PATIENCE, || {
         world.server.stats().get == 2

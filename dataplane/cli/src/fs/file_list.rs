@@ -1,4 +1,4 @@
-//! The list of `forebay fs load --files-from`.
+//! The lists of `forebay fs load --files-from` and `forebay fs ahead`.
 
 use crate::{
     args::LoadArgs,
@@ -12,6 +12,7 @@ use forebay_proto::v1::{
     LoadListRequest, LoadRequest, RemoveWarmupRequest, StartWarmupRequest, WarmupSpec,
     WarmupsRequest,
 };
+use forebay_types::path_list::PathList;
 use std::{
     ffi::OsStr,
     fs::File,
@@ -24,7 +25,7 @@ use std::{
 use tokio::time::sleep;
 
 /// Bytes of a local list at most. It stays in memory, so that it can be sent to another leader.
-const MAX_TEXT: u64 = 1 << 30;
+const MAX_TEXT: usize = 1 << 30;
 /// Bytes of it in one message.
 const PART: usize = 1 << 20;
 /// How often the masters are asked whether they have loaded another version.
@@ -50,8 +51,8 @@ impl List {
         let failed = |error| Failure::run(format!("cannot read {}: {error}", path.display()));
         let list = match File::open(path) {
             _ if args.follow => List::InTree(at(name)?.path),
-            _ if name == "-" => List::Text(relative(&read(io::stdin()).map_err(failed)?, top)),
-            Ok(file) => List::Text(relative(&read(file).map_err(failed)?, top)),
+            _ if name == "-" => List::Text(relative(io::stdin(), top)?),
+            Ok(file) => List::Text(relative(file, top)?),
             Err(error) => List::InTree(at(name).map_err(|_| failed(error))?.path),
         };
         Ok(Some(list))
@@ -73,26 +74,42 @@ impl List {
     }
 }
 
-fn read(from: impl Read) -> io::Result<Bytes> {
-    let mut text = Vec::new();
-    if from.take(MAX_TEXT + 1).read_to_end(&mut text)? as u64 > MAX_TEXT {
-        return Err(io::Error::other("it has more than 1 GiB: split it"));
+/// Passes the paths of a list to `each`, as they arrive.
+pub(super) fn read(
+    mut from: impl Read,
+    mut each: impl FnMut(&[Vec<u8>]) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let mut list = PathList::default();
+    let mut part = vec![0; PART];
+    loop {
+        let length = from
+            .read(&mut part)
+            .map_err(|error| Failure::run(format!("cannot read the list: {error}")))?;
+        if length == 0 {
+            return each(list.end_line().as_slice());
+        }
+        let paths = list.push(&part[..length]);
+        each(&paths.map_err(|bad| Failure::usage(bad.to_string()))?)?;
     }
-    Ok(text.into())
 }
 
-/// Removes the local path of a directory from the lines that start with it, as those of `find` do.
-fn relative(text: &Bytes, directory: &Path) -> Bytes {
-    let Some(top) = path::absolute(directory)
-        .ok()
-        .filter(|it| it.is_dir() && it.parent().is_some())
-    else {
-        return text.clone();
-    };
-    let top = top.join("").into_os_string().into_vec();
-    let lines = text.split_inclusive(|byte| matches!(byte, b'\n' | b'\r'));
-    let lines = lines.map(|line| line.strip_prefix(&top[..]).unwrap_or(line));
-    lines.collect::<Vec<_>>().concat().into()
+/// Reads a list, and removes the local path of a directory from the lines that start with it, as those of `find` do.
+fn relative(from: impl Read, directory: &Path) -> Result<Bytes, Failure> {
+    let top = path::absolute(directory).ok();
+    let top = top.filter(|it| it.is_dir() && it.parent().is_some());
+    let top = top.map_or_else(Vec::new, |it| it.join("").into_os_string().into_vec());
+    let mut text = Vec::new();
+    read(from, |paths| {
+        for path in paths {
+            text.extend_from_slice(path.strip_prefix(&top[..]).unwrap_or(path));
+            text.push(b'\n');
+        }
+        if text.len() > MAX_TEXT {
+            return Err(Failure::usage("the list has more than 1 GiB: split it"));
+        }
+        Ok(())
+    })?;
+    Ok(text.into())
 }
 
 /// Has the masters follow the list at a path of the tree, until this process is stopped.

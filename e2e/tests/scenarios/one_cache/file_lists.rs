@@ -52,7 +52,7 @@ fn a_list_loads_its_files_also_new_ones_and_reports_the_missing() {
     }
 
     let top = cluster.at(0, "t");
-    fs::write(&local, top.join("day=1/00003").to_str().unwrap()).unwrap();
+    fs::write(&local, format!("\u{feff}{}/day=1/00003", top.display())).unwrap();
     let as_find_writes = Forebay::new("fs").unwrap().arg("load").arg(&top);
     as_find_writes
         .arg("--files-from")

@@ -3,22 +3,24 @@
 //! A list is read once, as a stream. That brings its files into the tree, and leaves a hash of each path, with which a
 //! [walk](super::walk) selects them.
 
-mod lines;
+mod roots;
 
 use crate::{
     error::{Error, Result, blocking},
     tree::Namespace,
 };
 use bytes::Bytes;
-use forebay_types::{Attr, Code, FileKind, FileRef, Ino, Name, SyncPolicy};
+use forebay_types::{Attr, Code, FileKind, FileRef, Ino, Name, SyncPolicy, path_list::PathList};
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use lines::{Lines, Roots};
+use roots::Roots;
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     pin::pin,
 };
 
+/// Most paths of a list.
+const MAX_PATHS: usize = 10_000_000;
 /// Files that are looked up together.
 const BATCH: usize = 16_384;
 /// Directories that are looked at concurrently.
@@ -109,10 +111,18 @@ impl FileList {
             waiting: BTreeMap::new(),
             seen: HashMap::new(),
         };
-        let mut lines = Lines::default();
+        let mut lines = PathList::default();
+        let mut count = 0;
         let mut text = pin!(text.chain(stream::iter([Ok(Bytes::from_static(b"\n"))])));
         while let Some(part) = text.try_next().await? {
-            for line in lines.push(&part)? {
+            let paths = lines.push(&part);
+            let paths = paths.map_err(|bad| Error::new(Code::InvalidArgument, bad.to_string()))?;
+            count += paths.len();
+            if count > MAX_PATHS {
+                let text = "the list has more than 10 million paths: split it";
+                return Err(Error::new(Code::InvalidArgument, text));
+            }
+            for line in paths {
                 match roots.locate(&line) {
                     Ok(names) => finder.add(names).await?,
                     Err(why) => finder

@@ -1,59 +1,6 @@
-//! Reads the text of a list of files, and finds the paths that its lines mean. Pure.
+//! Finds the paths that the lines of a list of files mean. Pure.
 
-use crate::error::{Error, Result};
-use forebay_types::{Code, MountSpec, Name, policy::is_within};
-
-/// Bytes of a line, and lines of a list, at most.
-const MAX_LINE: usize = 8 << 10;
-const MAX_LINES: u64 = 10_000_000;
-
-const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
-
-/// Splits a text that arrives in parts. A line ends with LF, CR or both.
-#[derive(Default)]
-pub(super) struct Lines {
-    partial: Vec<u8>,
-    count: u64,
-}
-
-impl Lines {
-    /// The lines that end in this part, without the blank ones. A last part of `\n` ends the text.
-    pub(super) fn push(&mut self, text: &[u8]) -> Result<Vec<Vec<u8>>> {
-        let is_end = |byte: &u8| matches!(byte, b'\n' | b'\r');
-        let mut lines = Vec::new();
-        for part in text.split_inclusive(is_end) {
-            self.partial.extend_from_slice(part);
-            if part.contains(&0) {
-                return Err(self.refuse("has a NUL byte: save the list as UTF-8 text"));
-            }
-            let has_ended = self.partial.pop_if(|byte| is_end(byte)).is_some();
-            if self.partial.len() > MAX_LINE {
-                return Err(self.refuse("has more than 8 KiB: write one file on each line"));
-            }
-            if !has_ended {
-                continue;
-            }
-            let mut line = std::mem::take(&mut self.partial);
-            if self.count == 0 && line.starts_with(UTF8_MARK) {
-                line.drain(..UTF8_MARK.len());
-            }
-            if line.trim_ascii().is_empty() {
-                continue;
-            }
-            if self.count == MAX_LINES {
-                return Err(self.refuse("is one too many: split the list"));
-            }
-            self.count += 1;
-            lines.push(line);
-        }
-        Ok(lines)
-    }
-
-    fn refuse(&self, why: &str) -> Error {
-        let text = format!("entry {} of the file list {why}", self.count + 1);
-        Error::new(Code::InvalidArgument, text)
-    }
-}
+use forebay_types::{MountSpec, Name, policy::is_within};
 
 /// Knows where the URIs of under stores are in the directory that is loaded.
 pub(super) struct Roots {
@@ -89,7 +36,7 @@ impl Roots {
     }
 
     /// The names that lead from the directory to the file that a line means, or why there is none.
-    pub(super) fn locate(&self, line: &[u8]) -> std::result::Result<Vec<Name>, &'static str> {
+    pub(super) fn locate(&self, line: &[u8]) -> Result<Vec<Name>, &'static str> {
         let uri = canonical(line);
         let mut paths = self.stores.iter().filter_map(|(store, mount)| {
             let path = [mount, uri.strip_prefix(&store[..])?].concat();
@@ -139,23 +86,6 @@ fn canonical(uri: &[u8]) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn any_line_end_works_wherever_the_text_is_cut() {
-        let text = b"\xef\xbb\xbfa\r\n b \n\n  \r\nc\rd";
-        for cut in 0..text.len() {
-            let mut lines = Lines::default();
-            let found = [&text[..cut], &text[cut..], b"\n"].map(|part| lines.push(part).unwrap());
-            assert_eq!(found.concat(), [&b"a"[..], b" b ", b"c", b"d"]);
-        }
-    }
-
-    #[test]
-    fn other_files_are_refused() {
-        let refusal = |text: &[u8]| Lines::default().push(text).unwrap_err().message;
-        assert!(refusal(b"\xff\xfea\0\n\0").contains("entry 1 of the file list has a NUL byte"));
-        assert!(refusal(&[b'a'; MAX_LINE + 1]).contains("more than 8 KiB"));
-    }
 
     #[test]
     fn a_line_is_a_path_or_a_uri_within_the_directory() {
