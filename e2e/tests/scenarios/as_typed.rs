@@ -148,12 +148,17 @@ fn a_stray_blank_is_named() {
     }
     let _local = world.local("64MiB", &[]);
     let list = world.dir.path().join("list");
-    fs::write(&list, "b \na \n a\n").unwrap();
+    // More names than one request to the mount holds.
+    fs::write(&list, "b \n".repeat(600) + "a \n a\nc\na").unwrap();
     let said = ahead(&world.mount_point(), &list);
     assert!(said.status.success());
     assert_eq!(
         String::from_utf8(said.stderr).unwrap(),
-        "forebay: warning: there is no file \"a \": remove the blanks around the names\n"
+        format!(
+            "forebay: warning: 3 of 604 files not found, the first is \"a \": \
+             write paths relative to {}, without blanks or quotes around them\n",
+            world.mount_point().display()
+        )
     );
     for (prefix, is_named) in [("train ", true), ("train/ ", true), ("train /", false)] {
         let doctor = Forebay::new("doctor").unwrap();

@@ -4,7 +4,7 @@
 
 use forebay_types::WorkerId;
 use forebay_vfs::FileHomes;
-use rustix::ioctl::{Opcode, Setter, ioctl, opcode};
+use rustix::ioctl::{Opcode, Updater, ioctl, opcode};
 use std::{fs::File, io, os::fd::AsFd};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -36,28 +36,46 @@ pub(super) fn numbers_of(found: &FileHomes) -> impl Iterator<Item = u64> {
     [number(&found.own), zone].into_iter().chain(homes)
 }
 
-/// Has files cached that will be read soon. `paths` are relative to the open directory `dir`.
-pub fn read_ahead<'a>(dir: &File, paths: impl IntoIterator<Item = &'a [u8]>) -> io::Result<()> {
-    let mut argument = Vec::with_capacity(SIZE);
-    for path in paths {
-        if path.len() >= SIZE {
+/// Has files cached that will be read soon. `paths` are relative to the open directory `dir`. Returns those that lead to
+/// no file.
+pub fn read_ahead<'a>(dir: &File, mut paths: &'a [Vec<u8>]) -> io::Result<Vec<&'a [u8]>> {
+    let mut missing = Vec::new();
+    while !paths.is_empty() {
+        let mut argument = Vec::with_capacity(SIZE);
+        let mut count = 0;
+        for path in paths.iter().take(MAX_LOCATED) {
+            // An empty path would get no answer.
+            let path = if path.is_empty() { b"." } else { &path[..] };
+            if argument.len() + path.len() >= SIZE {
+                break;
+            }
+            argument.extend_from_slice(path);
+            argument.push(0);
+            count += 1;
+        }
+        if count == 0 {
             return Err(io::ErrorKind::InvalidFilename.into());
         }
-        if argument.len() + path.len() >= SIZE {
-            send(dir, &argument)?;
-            argument.clear();
+        call::<AHEAD>(dir, &argument)?;
+        // The mount has just looked the files up, and only files have homes.
+        let answer = call::<HOMES>(dir, &argument)?;
+        let homes = answer.as_chunks::<{ 2 * size_of::<u64>() }>().0[1..].iter();
+        for (path, homes) in paths[..count].iter().zip(homes) {
+            if homes.iter().all(|byte| *byte == 0) {
+                missing.push(&path[..]);
+            }
         }
-        argument.extend_from_slice(path);
-        argument.push(0);
+        paths = &paths[count..];
     }
-    send(dir, &argument)
+    Ok(missing)
 }
 
+/// Returns the argument as the mount has left it.
 #[expect(unsafe_code, reason = "an ioctl of our own")]
-fn send(dir: &File, paths: &[u8]) -> io::Result<()> {
+fn call<const OPCODE: Opcode>(dir: &File, paths: &[u8]) -> io::Result<[u8; SIZE]> {
     let mut argument = [0; SIZE];
     argument[..paths.len()].copy_from_slice(paths);
-    // SAFETY: the kernel reads the argument, whose size is part of the opcode, and writes nothing.
-    let sent = unsafe { ioctl(dir.as_fd(), Setter::<AHEAD, [u8; SIZE]>::new(argument)) };
-    Ok(sent?)
+    // SAFETY: the kernel touches only the argument, whose size is part of both opcodes.
+    unsafe { ioctl(dir.as_fd(), Updater::<OPCODE, _>::new(&mut argument)) }?;
+    Ok(argument)
 }
