@@ -18,6 +18,8 @@ const SCHEMES: [(&str, &str); 8] = [
     ("wasbs", "az"),
     ("azure", "az"),
 ];
+/// The option that names the storage account of Azure.
+pub const ACCOUNT: &str = "account";
 /// The only option that is not passed to the under store.
 pub const SYNC: &str = "sync";
 
@@ -129,34 +131,57 @@ pub fn trailing_blank(uri: &str) -> Option<String> {
     ))
 }
 
-/// Adds the options that the URI implies.
-fn uri(typed: &str, options: &mut BTreeMap<String, String>) -> Result<String, String> {
+/// A URI in the usual spelling.
+pub struct Respelled<'a> {
+    pub uri: String,
+    /// The storage account of Azure, if the URI has named one, and the domain of its cloud.
+    pub account: Option<(&'a str, &'a str)>,
+}
+
+/// Gives the URI of a store or an object the usual spelling. Its path stays as it is, and so does a text that is no URI.
+pub fn respell(typed: &str) -> Respelled<'_> {
+    let plain = |uri| Respelled { uri, account: None };
+    // Hadoop writes local files with one slash.
+    if let Some(path) = typed.strip_prefix("file:/")
+        && !path.starts_with('/')
+    {
+        return plain(format!("file:///{path}"));
+    }
     let Some((scheme, rest)) = typed.split_once("://") else {
-        return Ok(typed.to_owned());
+        return plain(typed.to_owned());
     };
     let lower = scheme.to_ascii_lowercase();
     let alias = SCHEMES.iter().find(|(other, _)| *other == lower);
     let scheme = alias.map_or(lower.as_str(), |(_, ours)| ours);
-    let mut uri = format!("{scheme}://{rest}");
-    if scheme == azure::STORE.scheme
-        && let Some((container, account, domain, path)) = with_account(rest)
-    {
-        options.insert("account".to_owned(), account.to_owned());
+    match with_account(rest).filter(|_| scheme == azure::STORE.scheme) {
+        Some((container, account, domain, path)) => Respelled {
+            uri: format!("{scheme}://{container}{path}"),
+            account: Some((account, domain)),
+        },
+        None => plain(format!("{scheme}://{rest}")),
+    }
+}
+
+/// Adds the options that the URI implies.
+fn uri(typed: &str, options: &mut BTreeMap<String, String>) -> Result<String, String> {
+    let Respelled { uri, account } = respell(typed);
+    if let Some((account, domain)) = account {
+        options.insert(ACCOUNT.to_owned(), account.to_owned());
         if domain != "core.windows.net" {
             options.insert(
                 DERIVED_ENDPOINT.to_owned(),
                 format!("https://{account}.blob.{domain}"),
             );
         }
-        uri = format!("{scheme}://{container}{path}");
     }
-    if store_of(&uri).is_none_or(|store| store.authority.is_none()) {
+    let Some(store) = store_of(&uri).filter(|store| store.authority.is_some()) else {
         return Ok(uri);
-    }
+    };
     let directory = without_wildcard(&uri);
     if directory.contains('*') && !directory.ends_with('/') {
         return Err(format!(
-            "a {scheme} URI cannot select files with '*': name their directory; if that has a '*' in its name, end the URI with '/'"
+            "a {} URI cannot select files with '*': name their directory; if that has a '*' in its name, end the URI with '/'",
+            store.scheme
         ));
     }
     Ok(directory.to_owned())
@@ -234,6 +259,7 @@ mod tests {
                 "az://c account=acc endpoint=https://acc.blob.core.chinacloudapi.cn",
             ),
             ("file:///a/*", "", "file:///a/*"),
+            ("file:/a", "", "file:///a"),
         ] {
             assert_eq!(usual(uri, options).as_deref(), Ok(expected));
         }

@@ -55,7 +55,7 @@ On the command line and in files, these mean the same as the spellings on this p
 
 - keys in any case, with `-`, `_` or neither; words in any case; `yes`, `on`, `no` and `off`;
 - `s3a://`, `s3n://`, `gcs://`, `azure://`, and `abfss://CONTAINER@ACCOUNT.dfs.core.windows.net`,
-  likewise `abfs://`, `wasb://` and `wasbs://`;
+  likewise `abfs://`, `wasb://` and `wasbs://`; `file:/PATH`;
 - a URI that ends in `/*`. Any other `*` is refused, unless the URI ends in `/`.
 
 `--option` also applies to the mounts of `--config`, and overrides their options.

@@ -1,13 +1,22 @@
 //! Finds the paths that the lines of a list of files mean. Pure.
 
-use forebay_types::{MountSpec, Name, policy::is_within};
+use forebay_types::{MountSpec, Name, Side, policy::is_within};
+use forebay_ufs_spec::spelling::{ACCOUNT, Respelled, respell};
 
 /// Knows where the URIs of under stores are in the directory that is loaded.
 pub(super) struct Roots {
     /// The path of that directory, with a final `/`.
     start: Vec<u8>,
-    /// The URI of each store, and the path of its mount. Both end in `/`.
-    stores: Vec<(Vec<u8>, Vec<u8>)>,
+    stores: Vec<Root>,
+}
+
+struct Root {
+    /// The [`canonical`] URI of a store, with a final `/`.
+    uri: Vec<u8>,
+    /// The storage account of Azure, if the mount names one.
+    account: Option<String>,
+    /// The path of its mount, with a final `/`.
+    mount: Vec<u8>,
 }
 
 impl Roots {
@@ -16,10 +25,13 @@ impl Roots {
         for mount in mounts {
             let path = mount.path.as_bytes();
             if is_within(start, path) || is_within(path, start) {
-                let uris = [mount.uri.as_str()].into_iter().chain(mount.secondary());
-                stores.extend(
-                    uris.map(|uri| (directory(&canonical(uri.as_bytes())), directory(path))),
-                );
+                stores.extend(Side::BOTH.into_iter().filter_map(|side| {
+                    Some(Root {
+                        uri: directory(&canonical(mount.uri_of(side)?.as_bytes()).0),
+                        account: side.select(&mount.options).remove(ACCOUNT),
+                        mount: directory(path),
+                    })
+                }));
             }
         }
         // Engines that use the gateway or the jar know a Dataset as a bucket.
@@ -27,7 +39,11 @@ impl Roots {
             .rsplit(|byte| *byte == b'/')
             .find(|name| !name.is_empty());
         for scheme in [&b"s3://"[..], b"forebay://"] {
-            stores.extend(name.map(|name| (directory(&[scheme, name].concat()), directory(start))));
+            stores.extend(name.map(|name| Root {
+                uri: directory(&[scheme, name].concat()),
+                account: None,
+                mount: directory(start),
+            }));
         }
         Roots {
             start: directory(start),
@@ -37,9 +53,13 @@ impl Roots {
 
     /// The names that lead from the directory to the file that a line means, or why there is none.
     pub(super) fn locate(&self, line: &[u8]) -> Result<Vec<Name>, &'static str> {
-        let uri = canonical(line);
-        let mut paths = self.stores.iter().filter_map(|(store, mount)| {
-            let path = [mount, uri.strip_prefix(&store[..])?].concat();
+        let (uri, account) = canonical(line);
+        let of_account = self.stores.iter().filter(|root| {
+            let both = root.account.as_deref().zip(account);
+            both.is_none_or(|(own, named)| own == named)
+        });
+        let mut paths = of_account.filter_map(|root| {
+            let path = [&root.mount, uri.strip_prefix(&root.uri[..])?].concat();
             Some(path.strip_prefix(&self.start[..])?.to_vec())
         });
         let scheme = line.split(|byte| *byte == b'/').next().unwrap_or_default();
@@ -67,20 +87,14 @@ fn directory(path: &[u8]) -> Vec<u8> {
     [path.strip_suffix(b"/").unwrap_or(path), b"/"].concat()
 }
 
-/// One spelling for those that Hadoop and other libraries have. A local file is its absolute path.
-fn canonical(uri: &[u8]) -> Vec<u8> {
-    const SPELLINGS: [(&[u8], &[u8]); 5] = [
-        (b"s3a://", b"s3://"),
-        (b"s3n://", b"s3://"),
-        (b"gcs://", b"gs://"),
-        (b"file://", b""),
-        (b"file:", b""),
-    ];
-    let respell = |(other, own): &(&[u8], &[u8])| Some([own, uri.strip_prefix(*other)?].concat());
-    SPELLINGS
-        .iter()
-        .find_map(respell)
-        .unwrap_or_else(|| uri.to_vec())
+/// A URI as mounts spell it, and the storage account that it has named. A local file is its absolute path.
+fn canonical(typed: &[u8]) -> (Vec<u8>, Option<&str>) {
+    // The name of a local file need not be UTF-8.
+    let text = typed.utf8_chunks().next().map_or("", |it| it.valid());
+    let Respelled { uri, account } = respell(text);
+    let start = uri.strip_prefix("file://").unwrap_or(&uri);
+    let whole = [start.as_bytes(), &typed[text.len()..]].concat();
+    (whole, account.map(|(account, _)| account))
 }
 
 #[cfg(test)]
@@ -96,7 +110,13 @@ mod tests {
             sync: forebay_types::SyncPolicy::Auto,
             credentials: None,
         };
+        let of_account = |path, account: &str| MountSpec {
+            options: [(ACCOUNT.to_owned(), account.to_owned())].into(),
+            ..mount(path, "az://c/p")
+        };
         let mounts = [
+            of_account("/ns/sales/first", "one"),
+            of_account("/ns/sales/second", "two"),
             mount("/ns/sales", "s3://lake/sales/"),
             mount("/ns/sales/old", "file:///share"),
             mount("/ns/other", "s3://lake/other"),
@@ -117,6 +137,7 @@ mod tests {
             "./t//a",
             "/t/a",
             "s3a://lake/sales/t/a",
+            "S3://lake/sales/t/a",
             "s3://sales/t/a",
             "forebay://sales/t/a",
         ] {
@@ -125,7 +146,15 @@ mod tests {
         for line in ["file:/share/a", "file:///share/a", "/share/a"] {
             assert_eq!(located(line).as_deref(), Some("old/a"), "{line}");
         }
+        for (line, path) in [
+            ("azure://c/p/a", "first/a"),
+            ("abfss://c@one.dfs.core.windows.net/p/a", "first/a"),
+            ("wasbs://c@two.blob.core.windows.net/p/a*", "second/a*"),
+        ] {
+            assert_eq!(located(line).as_deref(), Some(path), "{line}");
+        }
         for line in [
+            "abfss://c@three.dfs.core.windows.net/p/a",
             "../other/a",
             "s3://lake/other/a",
             "s3://lake/sales/../other/a",
