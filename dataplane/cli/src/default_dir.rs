@@ -2,12 +2,13 @@
 
 use crate::failure::Failure;
 use forebay_types::MountSpec;
+use siphasher::sip::SipHasher13;
 use std::{
     collections::BTreeSet,
     env,
-    hash::{DefaultHasher, Hash, Hasher},
+    hash::Hasher as _,
     os::unix::ffi::OsStrExt,
-    path::{Path, PathBuf},
+    path::{Component, Path, PathBuf},
 };
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -58,10 +59,19 @@ pub(crate) fn name(mount_point: &Path) -> String {
     format!("{:016x}", xxh3_64(mount_point.as_os_str().as_bytes()))
 }
 
-/// The name in version 0.1. Rust does not promise to keep this hash, so a test watches it.
+/// The name that version 0.1 has stored: the hash of a `Path` as Rust 1.95 computes it.
 fn legacy_name(mount_point: &Path) -> String {
-    let mut hasher = DefaultHasher::new();
-    mount_point.hash(&mut hasher);
+    let mut hasher = SipHasher13::new();
+    let mut lengths = 0_u64;
+    for name in mount_point
+        .components()
+        .filter(|it| *it != Component::RootDir)
+    {
+        let name = name.as_os_str().as_bytes();
+        hasher.write(name);
+        lengths = lengths.wrapping_add(name.len() as u64).rotate_right(2);
+    }
+    hasher.write(&lengths.to_le_bytes());
     format!("{:016x}", hasher.finish())
 }
 
@@ -78,6 +88,11 @@ mod tests {
             "f86ec877dea1d804",
             "6b76b721f7d14fa6",
         );
+        assert_eq!(
+            legacy_name(Path::new("/home/me/./a//bc/")),
+            "06ae6c8d0c374fef"
+        );
+        assert_eq!(legacy_name(Path::new("/a/../b")), "2eac7dba4791980a");
         let root = tempfile::tempdir().unwrap();
         let root = root.path();
         assert_eq!(below(root, mount_point), root.join(second));

@@ -13,10 +13,11 @@ use forebay_proto::v1::{
     WarmupsRequest,
 };
 use forebay_types::path_list::PathList;
+use siphasher::sip::SipHasher13;
 use std::{
     ffi::OsStr,
     fs::File,
-    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
+    hash::Hasher as _,
     io::{self, Read},
     os::unix::ffi::OsStringExt as _,
     path::{self, Path},
@@ -120,9 +121,7 @@ pub(super) async fn follow(
     json: bool,
 ) -> Result<(), Failure> {
     let mut stop = StopSignals::install()?;
-    // The same command takes over what a killed one has left.
-    let name = BuildHasherDefault::<DefaultHasher>::new().hash_one((&target.path, list));
-    let name = format!("load-{name:016x}");
+    let name = warmup_name(&target.path, list);
     let request = StartWarmupRequest {
         name: name.clone(),
         run: forebay_vfs::now_ns().to_string(),
@@ -148,6 +147,16 @@ pub(super) async fn follow(
     let remove = || async { master.admin().remove_warmup(request.clone()).await };
     master.retrying("stop following the list", remove).await?;
     ended
+}
+
+/// The masters store this name. It must never change, because the same command takes over what a killed one has left.
+fn warmup_name(directory: &[u8], list: &[u8]) -> String {
+    let mut hasher = SipHasher13::new();
+    for path in [directory, list] {
+        hasher.write(&(path.len() as u64).to_le_bytes());
+        hasher.write(path);
+    }
+    format!("load-{:016x}", hasher.finish())
 }
 
 /// Prints the result of each run of a warm-up.
@@ -186,5 +195,14 @@ async fn report_runs(target: &Target, name: &str, json: bool) -> Failure {
                 done.files_done, done.files_failed
             );
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_followed_list_keeps_its_stored_name() {
+        let name = super::warmup_name(b"/sales", b"/sales/hot.txt");
+        assert_eq!(name, "load-57b32a11b6d91897");
     }
 }

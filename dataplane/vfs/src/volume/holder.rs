@@ -4,9 +4,10 @@ use crate::draft::{DraftId, now_ns};
 use forebay_proto::v1::LeaseRequest;
 use forebay_types::Ino;
 use parking_lot::Mutex;
+use siphasher::sip::SipHasher13;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, RandomState},
+    hash::{BuildHasher as _, RandomState},
     sync::atomic::AtomicBool,
     time::Duration,
 };
@@ -50,10 +51,10 @@ pub(super) struct Parked<'a>(&'a Holder, BTreeSet<DraftId>);
 impl Holder {
     /// `None`: it has no successor.
     pub(super) fn new(seed: Option<u64>) -> Holder {
-        // Other nodes learn a part of the id.
+        // Other nodes learn a part of the id. A successor of any version must derive the same one.
         let id = seed.map_or_else(
             || RandomState::new().hash_one(0),
-            |seed| BuildHasherDefault::<DefaultHasher>::new().hash_one(seed),
+            |seed| SipHasher13::new().hash(&seed.to_le_bytes()),
         );
         Holder {
             id: id.max(1),
@@ -147,6 +148,11 @@ impl Drop for Parked<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_stored_seed_always_gives_the_same_id() {
+        assert_eq!(Holder::new(Some(7)).id, 0x6634_b0bd_a4fe_8a7b);
+    }
 
     /// Each lookup of another node causes two reports.
     #[tokio::test(start_paused = true)]
