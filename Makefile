@@ -167,7 +167,7 @@ include clients/s3/s3.mk
 checks:
 	@MAKE="$(MAKE)" scripts/steps --keep-going lint links lint-scripts check-build deny test-ci test-against references interfaces manifests
 
-# How CI chooses its suites, and that the targets of CI and of all releases exist.
+# How CI chooses its suites, and that its targets exist.
 test-ci:
 	PYTHONPATH=scripts python3 -B -m unittest discover --quiet --start-directory scripts/ci/tests
 
@@ -222,5 +222,3 @@ deny: tool-deny
 fix: deps
 	$(CARGO) fmt --all
 	$(CLIPPY) --all-targets --fix --allow-dirty
-
-include aliases.mk

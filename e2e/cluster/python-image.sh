@@ -43,7 +43,7 @@ case $1 in
     files+=("$t/java=/opt/java" "$BIN/python/pyspark=/opt/spark" "$t/passwd=/etc/passwd")
     files+=("$K/spark-entrypoint.sh=/opt/entrypoint.sh") entry='["/opt/entrypoint.sh"]'
     if [[ $1 == */spark-forebay:* ]]; then
-      files+=("${FOREBAY_JAR:?run make spark-locality}=/opt/spark/jars/forebay-hadoop.jar")
+      files+=("${FOREBAY_JAR:?run make scenarios VARIANT=spark}=/opt/spark/jars/forebay-hadoop.jar")
     fi
     programs+=(/bin/bash)
     # Compression libraries that Spark unpacks need those of the C library that nothing else names.

@@ -1,15 +1,13 @@
-"""The targets that CI and the releases name exist."""
+"""The targets that CI names exist."""
 
 import re
 import subprocess
 import unittest
-from pathlib import Path
 
 from ci import plan
 from ci.__main__ import ROOT
 
-# Without AGAINST, bench-other has no prerequisite.
-COMMAND = ["make", "--print-data-base", "--dry-run", "help", "CACHE=CACHE", "AGAINST=0.4"]
+COMMAND = ["make", "--print-data-base", "--dry-run", "help", "CACHE=CACHE"]
 DATABASE = subprocess.check_output(COMMAND, cwd=ROOT, text=True)
 VARIABLES = set(re.findall(r"(?m)^(?:define )?([\w.-]+)(?: :?=|$)", DATABASE))
 # A name that only .PHONY mentions has neither prerequisites nor a recipe, and does nothing.
@@ -25,14 +23,6 @@ class Targets(unittest.TestCase):
         steps = plan.parse((ROOT / ".ci/suites.toml").read_text()).everything()
         targets = {word for word in words(" ".join(steps)) if "=" not in word}
         self.assertEqual(targets - TARGETS, set())
-
-    def test_every_released_target_exists(self):
-        released = words(Path(__file__).with_name("released_targets.txt").read_text())
-        self.assertEqual(released - TARGETS, set())
-
-    def test_aliases_use_only_defined_rows(self):
-        rows = set(re.findall(r"\$\(([\w-]+\.[\w.-]+)\)", (ROOT / "aliases.mk").read_text()))
-        self.assertEqual(rows - VARIABLES, set())
 
     def test_every_tool_has_commands(self):
         tools = re.findall(r"(?m)^tool-([\w-]+):", DATABASE)
