@@ -76,6 +76,3 @@ console:
 monitoring:
   # Creates PodMonitors and alerts for the Prometheus operator, and dashboards for Grafana.
   enabled: false
-
-# `networkPolicy.enabled` and `networkPolicy.clusterNamespaces` are accepted and have no effect: NetworkPolicies are
-# always created.

@@ -21,23 +21,22 @@ the chart. It refuses unknown ones. Masters, workers and gateways are configured
 
 VALUES = "manifests/chart/values.yaml"
 SCHEMA = "manifests/chart/values.schema.json"
-# Helm passes this value to every subchart. The templates do not use it.
-GLOBAL = "global"
 
 Schema = dict[str, Any]
 Key = tuple[str, ...]
 
 
-def declared(root: Schema, parent: Schema, above: Key = ()) -> Iterator[tuple[Key, str, str]]:
-    """Key, type and description of each value. A group's description applies to its values."""
+def declared(root: Schema, parent: Schema, above: Key = ()) -> Iterator[tuple[Key, str]]:
+    """Key and type of each value."""
     for name, schema in parent["properties"].items():
         key = (*above, name)
         if "$ref" in schema:
             schema = root["definitions"][schema["$ref"].removeprefix("#/definitions/")]
         if "properties" in schema:
             yield from declared(root, schema, key)
-        elif key != (GLOBAL,):
-            yield key, schema["type"], schema.get("description", parent.get("description", ""))
+        # Without a type, it is no setting: Helm itself passes `global` to every subchart.
+        elif "type" in schema:
+            yield key, schema["type"]
 
 
 def comments(
@@ -69,9 +68,9 @@ def page(_programs: Path) -> Iterator[str]:
     values = yaml.safe_load(text)
     commented = dict(comments(text.splitlines(), yaml.compose(text, yaml.SafeLoader)))
     rows = []
-    for key, kind, fallback in declared(schema, schema):
+    for key, kind in declared(schema, schema):
         name = ".".join(key)
-        description = commented.get(key) or fallback
+        description = commented.get(key)
         if not description:
             raise GenerationError(f"{VALUES}: {name} has no description: add a comment above it")
         rows.append((f"`{name}`", kind, default(values, key), prose(description)))

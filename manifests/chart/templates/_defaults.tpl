@@ -3,6 +3,9 @@ Sets the values that the values.yaml of an earlier release lacks, because `helm 
 in place of ours. The defaults must equal those in values.yaml.
 */}}
 {{- define "forebay.defaults" }}
+{{- if .Values.networkPolicy }}
+{{- fail "the value networkPolicy was removed, and NetworkPolicies are always created: delete it from your values, or upgrade with --reset-then-reuse-values --set networkPolicy=null" }}
+{{- end }}
 {{- if not (hasKey .Values "console") }}
 {{- $_ := set .Values "console" (dict "groups" (list "system:authenticated")) }}
 {{- end }}
@@ -16,7 +19,6 @@ in place of ours. The defaults must equal those in values.yaml.
 {{- else }}
 {{- $_ := set .Values "architecture" "" }}
 {{- end }}
-{{- $isIncomplete := false }}
 {{- range $default := list
   (list .Values "imagePullSecrets" list)
   (list .Values "watchNamespaces" list)
@@ -27,11 +29,6 @@ in place of ours. The defaults must equal those in values.yaml.
 {{- $key := index $default 1 }}
 {{- if not (hasKey $parent $key) }}
 {{- $_ := set $parent $key (index $default 2) }}
-{{- $isIncomplete = true }}
 {{- end }}
-{{- end }}
-{{- /* `hostPaths: null` removes the key too, and must allow no directory. Only the values of 0.1 get the default. */}}
-{{- if and $isIncomplete (hasKey .Values "networkPolicy") (not (hasKey .Values "hostPaths")) }}
-{{- $_ := set .Values "hostPaths" (list "/var/lib/forebay") }}
 {{- end }}
 {{- end }}
