@@ -215,10 +215,8 @@ def scrape(programs: Path) -> dict[str, dict[str, Metric]]:
             environment = {**ENVIRONMENT, "HOME": str(directory)}
             if program == "forebay-operator":
                 environment["KUBECONFIG"] = str(config)
-                # Not a flag, which the operator of release 0.1 would refuse.
-                environment["FOREBAY_OPERATOR_CERTIFICATES"] = "127.0.0.1:0"
                 arguments += ["--image=none", "--identity=none", f"--http={http}"]
-                arguments += ["--webhook=127.0.0.1:0"]
+                arguments += ["--webhook=127.0.0.1:0", "--certificates=127.0.0.1:0"]
             else:
                 arguments += ["--config", str(config)]
             daemon = spawn([programs / program, *arguments], environment, log)

@@ -188,7 +188,7 @@ class Cluster:
         return leaders()[0]
 
     def await_feature_level(self) -> None:
-        """Waits until a new cluster has left level 0, if this version has levels."""
+        """Waits until a new cluster has left level 0."""
         leader = self.leader()
         until("the feature level rises", lambda: all(leader.series("feature_level").values()))
 

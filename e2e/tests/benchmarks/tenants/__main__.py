@@ -44,7 +44,7 @@ def parse() -> argparse.Namespace:
     if not 0 <= options.head_start < options.refresh_seconds <= options.seconds:
         parser.error("choose 0 <= --head-start < --refresh-seconds <= --seconds")
     if "other" in (options.only or ()) and not options.other:
-        parser.error("--only other needs a program, such as AGAINST=0.4")
+        parser.error("--only other needs a program, such as AGAINST=0.5")
     if options.other_name in (NO_CACHE, *OWN):
         parser.error(f"another row is called {options.other_name!r}: change --other-name")
     for program in filter(None, (os.environ["FOREBAY_BIN"], options.other)):
@@ -98,7 +98,7 @@ def main() -> None:
     if own := [name for name in OWN if name in outcomes]:
         report.show_targets(outcomes, own)
     if not options.other:
-        print("\nNot measured: a release. Add AGAINST=0.4.")
+        print("\nNot measured: a release. Add AGAINST=0.5.")
     print("\nLoad averages of 1 and 5 minutes: {:.1f}, {:.1f}".format(*os.getloadavg()))
     for name, outcome in outcomes.items():
         if error := next((one.error for one in outcome.queries if one.error), None):
