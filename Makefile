@@ -175,13 +175,13 @@ test-ci:
 references: test-build tool-interfaces
 	$(INTERFACES) references $(TEST_BIN) $(if $(UPDATE_DOCS),--write)
 
-# Programs and sources keep every interface that e2e/releases records (docs/internals/contributing.md).
+# Programs and sources keep the interfaces and layouts of the last release (docs/internals/contributing.md).
 INTERFACES := PYTHONPATH=scripts:clients/tests $(TOOLS)/interfaces/bin/python -B -m
 interfaces: test-build tool-interfaces
 	$(INTERFACES) unittest discover --quiet --start-directory scripts/interfaces/tests
 	$(INTERFACES) interfaces $(TEST_BIN)
 
-# Records the interfaces of the working tree as those of the version in Cargo.toml.
+# Records those of the working tree in their place.
 record-interfaces: test-build tool-interfaces
 	$(INTERFACES) interfaces $(TEST_BIN) --record .
 

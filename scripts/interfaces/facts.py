@@ -41,8 +41,6 @@ class Kind:
     remedy: str
     # Given the same, returns the recorded facts that hold although `extract` does not list them.
     unlisted: Callable[[Facts, Facts, Tree], Facts] = lambda *_: {}
-    # The first release that promises it.
-    since: tuple[int, ...] = ()
 
     def breaks(self, old: Facts, new: Facts, tree: Tree) -> list[str]:
         found = self.compare(old, self.unlisted(old, new, tree) | new)

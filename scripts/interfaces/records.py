@@ -1,4 +1,4 @@
-"""The files e2e/releases/RELEASE/interfaces.txt. Each line is one fact: `KIND NAME [= VALUE]`."""
+"""The record of the last release. Each line is one fact: `KIND NAME [= VALUE]`."""
 
 from pathlib import Path
 
@@ -6,19 +6,14 @@ from references.sources import ROOT, GenerationError
 
 from interfaces.facts import Facts
 
-RELEASES = ROOT / "e2e/releases"
-NOTICE = "# The interfaces of release {}, recorded by scripts/interfaces. Do not edit.\n"
+# What the manual shows.
+INTERFACES = ROOT / "e2e/releases/interfaces.txt"
+# How stored data is laid out.
+LAYOUTS = ROOT / "e2e/releases/layouts.txt"
+NOTICE = "# Release {}, recorded by scripts/interfaces. See docs/internals/contributing.md.\n"
 
 # The facts of each kind.
 Record = dict[str, Facts]
-
-
-def number(release: str) -> tuple[int, ...]:
-    return tuple(map(int, release.split(".")))
-
-
-def path(release: str) -> Path:
-    return RELEASES / release / "interfaces.txt"
 
 
 def render(record: Record) -> str:
@@ -39,14 +34,7 @@ def parse(text: str) -> Record:
     return record
 
 
-def write(release: str, record: Record) -> None:
+def write(path: Path, release: str, record: Record) -> None:
     if empty := [kind for kind, facts in record.items() if not facts]:
         raise GenerationError(f"found no interface of the kind {empty[0]}: correct its extraction")
-    path(release).parent.mkdir(parents=True, exist_ok=True)
-    path(release).write_text(NOTICE.format(release) + render(record), "utf-8")
-
-
-def read_all() -> dict[str, Record]:
-    """The record of each release, oldest first."""
-    releases = sorted((each.name for each in RELEASES.iterdir() if each.is_dir()), key=number)
-    return {release: parse(path(release).read_text("utf-8")) for release in releases}
+    path.write_text(NOTICE.format(release) + render(record), "utf-8")

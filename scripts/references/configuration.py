@@ -152,8 +152,8 @@ class Key:
 
 
 class Schema:
-    def __init__(self, files: dict[str, str], declared_in: tuple[str, ...] = DECLARED_IN) -> None:
-        self.files = {path: text for path, text in files.items() if path.startswith(declared_in)}
+    def __init__(self, files: dict[str, str]) -> None:
+        self.files = {path: text for path, text in files.items() if path.startswith(DECLARED_IN)}
 
     def item(self, name: str) -> Item:
         head = rf"^(?:pub\S* )?(struct|enum) {re.escape(name)}(?:<(\w+) = (\w+)>)? \{{\n"

@@ -1,5 +1,6 @@
 """The kinds of interfaces. Each module extracts some of them from a tree."""
 
+from interfaces import records
 from interfaces.kinds import (
     commands,
     configuration,
@@ -10,15 +11,15 @@ from interfaces.kinds import (
     java,
     kubernetes,
     metrics,
+    objects,
     options,
     output,
     protobuf,
     python,
-    volume,
     webhook,
 )
 
-KINDS = [
+SHOWN = [
     kubernetes.CRD,
     kubernetes.HELM,
     kubernetes.KUSTOMIZATION,
@@ -27,7 +28,6 @@ KINDS = [
     options.OPTION,
     output.JSON,
     metrics.METRIC,
-    constants.CSI,
     constants.HTTP,
     constants.FUSE,
     constants.NAME,
@@ -36,8 +36,7 @@ KINDS = [
     webhook.WEBHOOK,
     python.PYTHON,
     java.JAVA,
-    volume.VOLUME,
-    constants.TAG,
-    protobuf.PROTO,
-    encodings.ENCODING,
+    objects.RUST,
 ]
+STORED = [constants.CSI, constants.TAG, encodings.ENCODING, protobuf.PROTO]
+KINDS = {records.INTERFACES: SHOWN, records.LAYOUTS: STORED}

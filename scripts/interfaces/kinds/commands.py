@@ -3,9 +3,8 @@
 import re
 
 from references.commands import PROGRAMS, Argument, Command, read
-from references.sources import run
 
-from interfaces.facts import Facts, Kind, choices, parent, subjects, widened
+from interfaces.facts import Facts, Kind, choices, widened
 from interfaces.tree import Tree
 
 COMMAND_TYPE = "command"
@@ -60,31 +59,4 @@ def option(command: Command, argument: Argument) -> Facts:
     return facts
 
 
-def hidden(old: Facts, new: Facts, tree: Tree) -> Facts:
-    """Asks the programs about what their help omits. With `--help`, no command is carried out."""
-
-    def error(words: str) -> str:
-        result = run(tree.programs, [*words.split(), "--help"])
-        return result.stderr if result.returncode else ""
-
-    facts: Facts = {}
-    for subject in sorted(subjects(old)):
-        known = facts | new
-        if subject in known or parent(subject) not in known:
-            continue
-        if old[subject] == COMMAND_TYPE and not error(subject):
-            facts |= described(read(tree.programs, subject))
-        elif " -" in subject:
-            message = error(subject)
-            if named := re.search(r"a value is required for '(--[\w-]+)", message):
-                facts |= {subject: VALUE, f"{subject} @alias": f"{parent(subject)} {named[1]}"}
-            elif not message:
-                facts[subject] = SWITCH
-    for name in old.keys() - new.keys():
-        subject, is_value, value = name.partition(" @value ")
-        if is_value and " -" in subject and not error(f"{subject}={value}"):
-            facts[name] = ""
-    return facts
-
-
-COMMAND = Kind("command", extract, widened, "restore it, if need be as a hidden alias", hidden)
+COMMAND = Kind("command", extract, widened, "restore it")

@@ -2,22 +2,14 @@
 
 import re
 
-from references.configuration import DECLARED_IN, FILES, TYPES, Schema
+from references.configuration import FILES, TYPES, Schema
 
 from interfaces.facts import Facts, Kind, choices, widened
 from interfaces.tree import Tree
 
-# Where release 0.1 declares its files.
-FORMERLY_IN = (
-    "dataplane/fuse/src/config.rs",
-    "dataplane/fuse/src/keeper.rs",
-    "dataplane/master/src/config.rs",
-    "dataplane/worker/src/config.rs",
-)
-
 
 def extract(tree: Tree) -> Facts:
-    schema = Schema(tree.rust, DECLARED_IN + FORMERLY_IN)
+    schema = Schema(tree.rust)
     facts: Facts = {}
     for struct, command in FILES.items():
         facts |= {command: "table"} | keys(schema, struct, f"{command} ")
@@ -60,4 +52,4 @@ def value(schema: Schema, subject: str, rust_type: str) -> Facts:
     return {subject: "string"} | choices(subject, schema.variants(rust_type) + aliases(item.body))
 
 
-CONFIG = Kind("config", extract, widened, "restore it, if need be with #[serde(alias)]")
+CONFIG = Kind("config", extract, widened, "restore it")

@@ -107,4 +107,4 @@ class Handlers:
         return names
 
 
-CONSOLE = Kind("console", extract, unchanged, "restore it in dataplane/console", since=(0, 3))
+CONSOLE = Kind("console", extract, unchanged, "restore it in dataplane/console")

@@ -6,15 +6,15 @@ from collections.abc import Iterator
 from interfaces.facts import Facts, Kind, moved, unchanged, widened
 from interfaces.tree import Tree
 
-# The files whose constants of type u8 or &[u8] start the keys of a database or the messages of a
-# protocol.
+# The files whose constants of type u8 or &[u8] start the keys of a database.
 TAGS = {
     "cache-index": "dataplane/cache/src/index/mod.rs",
     "journal": "dataplane/consensus/src/log.rs",
-    "keeper": "dataplane/fuse/src/keeper/protocol.rs",
     "metadata": "dataplane/meta/src/table/schema.rs",
 }
 ERROR_CODES = "dataplane/types/src/error.rs"
+# The folders of docs/ that are not for users.
+INTERNAL = ("decisions", "internals")
 OUR_NAME = r"FOREBAY_\w+|forebay\.io/[\w-]+"
 
 
@@ -56,13 +56,14 @@ def calls(tree: Tree) -> Facts:
 
 def documented_names(tree: Tree) -> Facts:
     """The environment variables, labels and annotations that the code uses and a page names."""
-    pages = "\n".join(path.read_text("utf-8") for path in tree.root.glob("docs/**/*.md"))
+    paths = [path for path in tree.root.glob("docs/**/*.md") if path.parent.name not in INTERNAL]
+    pages = "\n".join(path.read_text("utf-8") for path in paths)
     used = re.findall(rf'(?:&str = |env::var(?:_os)?\()"({OUR_NAME})"', sources(tree, ""))
     return dict.fromkeys(sorted(set(used) & set(re.findall(OUR_NAME, pages))), "")
 
 
 def literal_names(_old: Facts, _new: Facts, tree: Tree) -> Facts:
-    """A name that has become an alias need not be documented."""
+    """A name that still works need not stay documented."""
     return dict.fromkeys(re.findall(f'"({OUR_NAME})"', sources(tree, "")), "")
 
 
@@ -87,5 +88,5 @@ def retagged(old: Facts, new: Facts) -> Iterator[str]:
 CSI = Kind("csi", volumes, widened, "restore it in csi/src")
 HTTP = Kind("http", routes, unchanged, "serve the route again")
 FUSE = Kind("fuse", calls, unchanged, "restore it in dataplane")
-NAME = Kind("name", documented_names, unchanged, "support it again", literal_names, since=(0, 3))
-TAG = Kind("tag", tags, retagged, "restore its number, or its path in constants.py", since=(0, 2))
+NAME = Kind("name", documented_names, unchanged, "support it again", literal_names)
+TAG = Kind("tag", tags, retagged, "restore its number, or its path in constants.py")

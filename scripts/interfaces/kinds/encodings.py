@@ -21,7 +21,6 @@ ROOTS = (
     "dataplane/cache/src/index/mod.rs",
     "dataplane/consensus/src/conf.rs",
     "dataplane/consensus/src/snapshot.rs",
-    "dataplane/fuse/src/mounter/",
     "dataplane/meta/src/",
     "dataplane/types/src/credential.rs",
 )
@@ -134,6 +133,4 @@ def compare(old: Facts, new: Facts) -> Iterator[str]:
             yield f"{name} is missing, and no new type has its layout"
 
 
-ENCODING = Kind(
-    "encoding", extract, compare, "restore the layout, and append a variant instead", since=(0, 2)
-)
+ENCODING = Kind("encoding", extract, compare, "restore the layout, and append a variant instead")

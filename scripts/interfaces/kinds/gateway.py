@@ -29,4 +29,4 @@ def routes(matcher: Node) -> Facts:
     return {f"{method} {target}": "" for method in methods for target in targets}
 
 
-GATEWAY = Kind("gateway", extract, unchanged, "serve it again", since=(0, 3))
+GATEWAY = Kind("gateway", extract, unchanged, "serve it again")

@@ -125,4 +125,4 @@ def compare(old: Facts, new: Facts) -> Iterator[str]:
             yield f"{subject} has become abstract"
 
 
-JAVA = Kind("java", extract, compare, "restore it in clients/hadoop", since=(0, 3))
+JAVA = Kind("java", extract, compare, "restore it in clients/hadoop")

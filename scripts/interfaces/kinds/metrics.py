@@ -7,10 +7,9 @@ from interfaces.tree import Tree
 
 
 def extract(tree: Tree) -> Facts:
-    # The sources add the metrics that have no sample yet. An older release lacks some sections.
-    sections = [section for section in SECTIONS if section.files[0] in tree.rust]
+    # The sources add the metrics that have no sample yet.
     facts: Facts = {}
-    for section in sections:
+    for section in SECTIONS:
         facts |= described(registered(section, tree.rust))
     for served in scrape(tree.programs).values():
         facts |= described(served)

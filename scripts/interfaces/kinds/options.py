@@ -6,13 +6,11 @@ from interfaces.facts import Facts, Kind, choices, widened
 from interfaces.tree import Tree
 
 PAGE = "docs/reference/options.md"
-# Where releases up to 0.3 have it.
-FORMER_PAGE = "docs/options.md"
 
 
 def extract(tree: Tree) -> Facts:
     facts: Facts = {}
-    page = tree.text(PAGE if (tree.root / PAGE).exists() else FORMER_PAGE)
+    page = tree.text(PAGE)
     for section in re.split("^## ", page, flags=re.MULTILINE):
         # Named in the heading, or else in the example below it.
         head = section.partition("|")[0]
@@ -23,10 +21,6 @@ def extract(tree: Tree) -> Facts:
         for key, values in re.findall(r"^\| `(\w+)` \| .*? \| (.*?) \|", section, re.MULTILINE):
             for scheme in schemes:
                 facts |= option(f"{scheme} {key}", values)
-        # Release 0.1 has one table, which names the stores of each option but not its values.
-        for key, stores in re.findall(r"^\| (\w+) \| ((?:\w\w, )*\w\w) \|", section, re.MULTILINE):
-            for scheme in stores.split(", "):
-                facts |= {f"{scheme} {key}": "string", f"{scheme} {key} @restricted": ""}
     return facts
 
 

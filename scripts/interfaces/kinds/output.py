@@ -25,7 +25,7 @@ WITHOUT_JSON = {"fs ahead", "fs cat", "quorum add", "quorum remove", "quorum tra
 # It needs masters that have lost their disks, which a playground cannot give.
 NOT_RUN = {*WITHOUT_JSON, "quorum force"}
 # A command of the journal is shown with the names of its Rust types, which may change.
-OPAQUE = (".content.commands[].change", ".content.commands[].command")
+OPAQUE = (".content.commands[].command",)
 TYPES = {
     bool: "boolean",
     dict: "object",
@@ -47,24 +47,17 @@ def extract(tree: Tree) -> Facts:
         cluster = Playground(tree.programs, Path(directory))
         with cluster.running("cluster", "--tier-size=64MiB") as processes:
             reading(cluster)
-            # Not every release has every command.
-            if "forebay doctor" in commands:
-                # It fails if this machine has a problem.
-                cluster.run("doctor", statuses=(0, 1))
-            if "forebay fs put" in commands:
-                writing(cluster, processes[-1]["config"])
-            if "forebay jobs list" in commands:
-                # The load has failed for one file.
-                cluster.run("jobs list")
-            if "forebay ui" in commands:
-                moving(cluster)
-                events(cluster)
-                console(cluster, processes[0]["address"], routes(tree))
-        administration(cluster, commands)
-        if "forebay drain" in commands:
-            jobs(cluster)
-        if "forebay cache list" in commands:
-            caches(cluster)
+            # It fails if this machine has a problem.
+            cluster.run("doctor", statuses=(0, 1))
+            writing(cluster, processes[-1]["config"])
+            # The load has failed for one file.
+            cluster.run("jobs list")
+            moving(cluster)
+            events(cluster)
+            console(cluster, processes[0]["address"], routes(tree))
+        administration(cluster)
+        jobs(cluster)
+        caches(cluster)
     if others := commands - cluster.printed.keys() - {f"forebay {name}" for name in NOT_RUN}:
         raise GenerationError(f"`{min(others)}` takes --json: run it in {__file__}")
     return shapes(cluster.printed)
@@ -146,14 +139,12 @@ def answered_fields(console_url: str, method: str, route: str) -> list[str]:
         return list(json.load(response)) if response.status == HTTPStatus.OK else []
 
 
-def administration(cluster: Playground, commands: set[str]) -> None:
+def administration(cluster: Playground) -> None:
     with cluster.running("alone", "--workers=0", "--mounts=0") as (master,):
         cluster.run("quorum status")
-        if "forebay upgrade status" in commands:
-            cluster.run("upgrade status")
-            cluster.run("upgrade finish")
-        if "forebay release-lost" in commands:
-            cluster.run("release-lost")
+        cluster.run("upgrade status")
+        cluster.run("upgrade finish")
+        cluster.run("release-lost")
         cluster.run("backup", cluster.directory / "backup")
         cluster.run("bench meta", "--operations=create,list", "--count=2", "--in-flight=1")
         # A master that stops in order compacts its journal, which leaves nothing to dump.

@@ -1,4 +1,4 @@
-"""What protobuf puts on the wire: numbers and types of fields, enum values, and names of calls."""
+"""The protobuf messages that workers store: numbers and types of fields, and enum values."""
 
 import re
 from collections import defaultdict
@@ -9,7 +9,8 @@ from references.sources import GenerationError
 from interfaces.facts import Facts, Kind, moved, unchanged
 from interfaces.tree import Tree
 
-RPC = re.compile(r"rpc (\w+) ?\((.*?)\) ?returns ?\((.*?)\)")
+# The records of dirty files, unsent files and incomplete uploads. The types inside them count, too.
+ROOTS = ("PendingFile", "UnsentRecord", "UploadRecord")
 # A field, or without a type, a value of an enum.
 MEMBER = re.compile(r"(?:(.+) )?(\w+) = (-?\d+)(?: \[.*\])?")
 
@@ -18,7 +19,15 @@ def extract(tree: Tree) -> Facts:
     facts: Facts = {}
     for path in sorted(tree.root.glob("dataplane/proto/proto/**/*.proto")):
         facts |= declared(path.read_text("utf-8"))
-    return facts
+    stored: Facts = {}
+    pending = list(ROOTS)
+    while pending:
+        name = pending.pop()
+        for fact, value in facts.items():
+            if fact not in stored and fact.split()[0].endswith(f".{name}"):
+                stored[fact] = value
+                pending += re.findall(r"\b[A-Z]\w*", value.partition(": ")[2])
+    return stored
 
 
 def declared(source: str) -> Facts:
@@ -29,13 +38,11 @@ def declared(source: str) -> Facts:
     for words, end in re.findall(r"([^;{}]*)([;{}])", re.sub(r"//.*", "", source)):
         statement = " ".join(words.split())
         scope = ".".join([package, *(block[1] for block in blocks if block[0] != "oneof")])
-        if rpc := RPC.fullmatch(statement):
-            facts[f"{scope}/{rpc[1]}"] = f"({rpc[2]}) returns ({rpc[3]})"
         if end == "{":
             blocks.append(statement.split())
         elif end == "}":
             blocks.pop()
-        elif rpc or re.match(r"(syntax|import|option|reserved)\b|$", statement):
+        elif re.match(r"(syntax|import|option|reserved|rpc)\b|$", statement):
             continue
         elif statement.startswith("package "):
             package = statement.split()[1]
@@ -52,8 +59,7 @@ def names(facts: Facts) -> dict[str, dict[str, str]]:
     found: dict[str, dict[str, str]] = defaultdict(dict)
     for fact, value in facts.items():
         scope, _, number = fact.partition(" ")
-        if number:
-            found[scope][number] = value.partition(": ")[0]
+        found[scope][number] = value.partition(": ")[0]
     return found
 
 
@@ -63,8 +69,8 @@ def compare(old: Facts, new: Facts) -> Iterator[str]:
         yield from (f"{scope} {what}" for what in moved(members, current[scope]))
     types = [{fact: value.split(": ")[-1] for fact, value in each.items()} for each in (old, new)]
     # A missing member is reported above.
-    recorded = {fact: value for fact, value in types[0].items() if fact in new or " " not in fact}
+    recorded = {fact: value for fact, value in types[0].items() if fact in new}
     yield from unchanged(recorded, types[1])
 
 
-PROTO = Kind("proto", extract, compare, "restore it, and give a change a new number", since=(0, 2))
+PROTO = Kind("proto", extract, compare, "restore it, and give a change a new number")

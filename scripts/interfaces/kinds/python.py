@@ -105,4 +105,4 @@ def compare(old: Facts, new: Facts) -> Iterator[str]:
             yield f"{keyword} is no longer the parameter {position.split()[-1]}"
 
 
-PYTHON = Kind("python", extract, compare, f"restore it in {PROJECT}", since=(0, 3))
+PYTHON = Kind("python", extract, compare, f"restore it in {PROJECT}")

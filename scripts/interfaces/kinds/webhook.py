@@ -13,6 +13,4 @@ def extract(tree: Tree) -> Facts:
     return Documents(rust_items(tree, MODULE, "struct_item")).shape("body", "Notification")
 
 
-WEBHOOK = Kind(
-    "webhook", extract, widened, "restore it, if need be with #[serde(alias)]", since=(0, 3)
-)
+WEBHOOK = Kind("webhook", extract, widened, "restore it")

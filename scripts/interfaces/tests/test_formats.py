@@ -1,4 +1,4 @@
-"""Planted changes of what is stored or sent."""
+"""Planted changes of what is stored."""
 
 from typing import ClassVar
 
@@ -82,21 +82,22 @@ class Protobuf(Planting):
             syntax = "proto3";
             package forebay.v1;
             service Raft {
-              rpc Hello(Greeting) returns (stream Greeting);
+              rpc Hello(Call) returns (stream Call);
             }
+            message Call { bool is_first = 7; }
+            message PendingFile { repeated Greeting greetings = 8; }
             message Greeting {
               // Who; and to whom.
               uint64 from = 1;
               uint64 to = 2;
               oneof what { string token = 3; }
               enum Role { VOTER = 0; LEARNER = 1; }
+              Role role = 9;
             }
         """
     }
 
     def test_breaks(self):
-        self.caught("forebay.v1.Raft/Hello is missing", ("Hello", "Greet"))
-        self.caught("and is (Greeting) returns (Greeting)", ("stream ", ""))
         self.caught("Greeting to had the number 2 and has 4", ("to = 2", "to = 4"))
         self.caught("from had the number 1 and has 2", ("m = 1", "m = 2"), ("to = 2", "to = 1"))
         self.caught("to with the number 2 is missing", ("uint64 to = 2", "reserved 2"))
@@ -108,18 +109,21 @@ class Protobuf(Planting):
     def test_compatible_changes(self):
         self.allowed(("from =", "sender ="), ("to = 2;", "to = 2; map<string, bytes> more = 4;"))
         self.allowed(("LEARNER = 1;", "LEARNER = 1; WITNESS = 2;"))
+        self.allowed(("Hello", "Greet"), ("bool is_first = 7", "reserved 7"))
 
 
 class Tags(Planting):
     kind = constants.TAG
     files: ClassVar = {
         constants.TAGS["metadata"]: "const INODE: u8 = 0x10;\nconst EDGE: u8 = 0x11;",
-        constants.TAGS["keeper"]: "const KEEP: u8 = b'P';",
+        constants.TAGS["journal"]: "const ENTRY: u8 = b'e';",
         constants.ERROR_CODES: "codes! {\n    Busy = 2,\n}",
     }
 
     def test_changes(self):
         self.caught("metadata EDGE had the number 0x11 and has 0x12", ("0x11", "0x12"))
-        self.caught("keeper KEEP with the number b'P' is missing", ("KEEP: u8 = b'P'", "X: u8 = 1"))
+        self.caught(
+            "journal ENTRY with the number b'e' is missing", ("ENTRY: u8 = b'e'", "X: u8 = 1")
+        )
         self.caught("error-code Busy had the number 2 and has 3", ("= 2", "= 3"))
-        self.allowed(("KEEP", "HOLD"), ("0x11;", "0x11;\nconst PIN: u8 = 0x12;"))
+        self.allowed(("ENTRY", "ROW"), ("0x11;", "0x11;\nconst PIN: u8 = 0x12;"))

@@ -2,7 +2,7 @@
 
 from typing import ClassVar
 
-from interfaces.kinds import java, python, volume
+from interfaces.kinds import java, objects, python
 from interfaces.tests.planting import Planting
 
 
@@ -110,13 +110,13 @@ class Java(Planting):
         self.allowed(("void changed();", "default void changed() {} default void lost() {}"))
 
 
-class Volume(Planting):
-    kind = volume.VOLUME
+class Rust(Planting):
+    kind = objects.RUST
     files: ClassVar = {
         "dataplane/vfs/src/volume/names.rs": """
-            impl Volume {
-                pub async fn remove(&self, (parent, name): Place) -> Result<Volume> {}
-                pub(crate) fn check(&self) {}
+            impl Objects {
+                pub async fn remove(&self, (parent, name): Place) -> Result<Objects> {}
+                pub fn check(&self) {}
             }
             impl Drafts {
                 pub fn count(&self) {}
@@ -125,14 +125,14 @@ class Volume(Planting):
     }
 
     def test_breaks(self):
-        self.caught("Volume::remove is missing", ("remove", "delete"))
-        self.caught("Volume::remove is missing", ("pub async", "pub(super) async"))
+        self.caught("Objects::remove is missing", ("remove", "delete"))
+        self.caught("Objects::remove is missing", ("pub async", "pub(super) async"))
         self.caught("is async fn(&self, Place, bool)", ("Place", "Place, force: bool"))
         self.caught("is async fn(&mut self", ("&self", "&mut self"))
-        self.caught("-> Option<Volume>", ("Result", "Option"))
+        self.caught("-> Option<Objects>", ("Result", "Option"))
 
     def test_compatible_changes(self):
-        self.allowed(("pub(crate) fn check", "pub fn verify"), ("count", "len"))
+        self.allowed(("check", "verify"), ("count", "len"))
         self.allowed(
-            ("(parent, name): Place", "\nat: crate::Place,\n"), ("<Volume>", "<\nSelf,\n>")
+            ("(parent, name): Place", "\nat: crate::Place,\n"), ("<Objects>", "<\nSelf,\n>")
         )

@@ -80,15 +80,15 @@ class Values(Planting):
     files: ClassVar = {
         "manifests/chart/values.schema.json": """{
             "type": "object", "additionalProperties": false,
-            "properties": {"networkPolicy": {"$ref": "#/definitions/switch"}},
+            "properties": {"monitoring": {"$ref": "#/definitions/switch"}},
             "definitions": {"switch": {"additionalProperties": false, "type": "object",
                 "properties": {"enabled": {"type": "boolean"}}}}
         }"""
     }
 
     def test_breaks(self):
-        self.caught(".Values.networkPolicy is missing", ("networkPolicy", "policy"))
-        self.caught(".Values.networkPolicy.enabled is missing", ("enabled", "create"))
+        self.caught(".Values.monitoring is missing", ("monitoring", "metrics"))
+        self.caught(".Values.monitoring.enabled is missing", ("enabled", "create"))
         self.caught("took boolean and takes string", ("boolean", "string"))
 
     def test_widening(self):

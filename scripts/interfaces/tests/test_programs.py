@@ -33,10 +33,6 @@ esac
 """
 
 
-def answers(arguments: str, answer: str) -> tuple[str, str]:
-    return "*) echo", f"'find {arguments} --help') {answer} ;;\n*) echo"
-
-
 class Commands(Planting):
     kind = commands.COMMAND
     files: ClassVar = {
@@ -58,11 +54,6 @@ class Commands(Planting):
 
     def test_aliases(self):
         self.allowed(("--recursive         Below", "--deep  Below [aliases: --recursive]"))
-        self.allowed(("--recursive", "--deep"), answers("--recursive", "true"))
-        needs_value = """echo "a value is required for '--masters <ADDRESS>'" >&2; exit 2"""
-        self.allowed(("--master ", "--masters "), answers("--master", needs_value))
-        self.allowed(("f, d", "f, dir"), answers("--type=d", "true"))
-        self.allowed(("  find  ", "  search  "), ("'find --help'", "'find --help'|'search --help'"))
 
 
 class Configuration(Planting):
@@ -126,14 +117,11 @@ class Options(Planting):
         self.allowed(("to 3", "to 5"), ("`back`", "`back`, `through`"))
 
 
-class OptionsOnTheFormerPage(Options):
-    files: ClassVar = {options.FORMER_PAGE: Options.files[options.PAGE]}
-
-
 class Names(Planting):
     kind = constants.NAME
     files: ClassVar = {
         "docs/guides/events.md": "Set `FOREBAY_TOKEN` and `forebay.io/locality`.",
+        "docs/decisions/0001-hash.md": "The label `forebay.io/hash`.",
         "operator/src/lib.rs": """
             const TOKEN: &str = "FOREBAY_TOKEN";
             const LOCALITY: &str = "forebay.io/locality";
