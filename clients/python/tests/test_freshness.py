@@ -52,14 +52,11 @@ def test_hits_and_read_only_claims_catch_up_only_on_request(fs, folder, cold_cla
     assert len(calls) == 3
 
 
-def test_only_a_missing_attribute_is_tolerated(fs, folder, on_catch_up):
+def test_a_failure_to_catch_up_is_raised(fs, folder, on_catch_up):
     def fail():
-        raise OSError(code, "injected")
+        raise OSError(errno.EAGAIN, "injected")
 
     on_catch_up(fail)
-    code = errno.ENODATA
-    assert fs.ls(folder) == []
-    code = errno.EAGAIN
     with pytest.raises(OSError, match="injected"):
         fs.ls(folder)
 

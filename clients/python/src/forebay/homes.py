@@ -1,6 +1,5 @@
 """Asks the mounts of this process which workers cache files."""
 
-import errno
 import functools
 import os
 from collections import defaultdict
@@ -38,12 +37,7 @@ def locate(paths: Sequence[StrPath], storage_options: Mapping[str, Any] | None =
     homes: list[tuple[str, ...]] = [()] * len(paths)
     own, zone = None, ""
     for point, names in by_mount.items():
-        try:
-            worker, limit, pairs = ioctls.homes(point, list(names.values()))
-        except OSError as error:
-            if error.errno == errno.ENOTTY:  # The FUSE host is older than version 0.5.
-                continue
-            raise
+        worker, limit, pairs = ioctls.homes(point, list(names.values()))
         own = own or (str(worker) if worker else None)
         zone = zone or (str(limit) if limit else "")
         for position, pair in zip(names, pairs, strict=True):

@@ -127,12 +127,7 @@ class MountedClaim(Claim):
             self.rmdir(path)
 
     def catch_up(self) -> None:
-        try:
-            os.getxattr(self._directory, "user.forebay.current")
-        except OSError as error:
-            # A FUSE host of version 0.2 lacks the attribute.
-            if error.errno != errno.ENODATA:
-                raise
+        os.getxattr(self._directory, "user.forebay.current")
 
     def _unlink_files(self, path: str) -> list[str]:
         """Asks the FUSE host to delete a directory's files in batches. Returns what is left."""
@@ -143,7 +138,7 @@ class MountedClaim(Claim):
         files = [entry.name for entry in entries if not entry.is_dir(follow_symlinks=False)]
         if len(files) <= _FEW_FILES:
             return [entry.name for entry in entries]
-        # Older FUSE hosts refuse. After any other failure, `unlink` reports the file and reason.
+        # After a failure, `unlink` reports the file and the reason.
         with suppress(OSError):
             for start in range(0, len(files), _UNLINK_NAMES):
                 names = "".join(f"{name}\0" for name in files[start : start + _UNLINK_NAMES])

@@ -92,7 +92,7 @@ class _MountedDraft(Draft):
             self._copy()
 
     def _copy(self) -> None:
-        """Older mounts cannot rename over 5 GiB. The replacement outlives a failed copy."""
+        """For a store that cannot rename the file. The replacement outlives a failed copy."""
         with suppress(FileNotFoundError):
             os.unlink(self.name)
         with open_file(self._path, "rb") as source, open_draft(self.name, "xb") as target:

@@ -121,7 +121,7 @@ final class Directories {
     for (int start = 0; start < files.size(); start += UNLINK_NAMES) {
       List<String> batch = files.subList(start, Math.min(start + UNLINK_NAMES, files.size()));
       byte[] names = Libc.bytes(String.join("\0", batch));
-      // Older FUSE hosts refuse. After any other failure, unlink reports the file and the reason.
+      // After a failure, unlink reports the file and the reason.
       if (Libc.replaceAttribute(directory, UNLINK_ATTRIBUTE, names) != 0) {
         break;
       }

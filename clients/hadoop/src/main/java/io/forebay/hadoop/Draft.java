@@ -108,7 +108,7 @@ final class Draft {
     }
   }
 
-  /** Returns false if the mount is of an older release, which cannot rename over 5 GiB. */
+  /** Returns false if the store cannot rename the file. */
   private boolean rename() throws IOException {
     int errno = Libc.rename(path, target, true);
     if (errno != 0 && errno != Libc.EXDEV) {

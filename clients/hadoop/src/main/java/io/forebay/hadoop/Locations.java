@@ -32,7 +32,7 @@ final class Locations {
     return text == null ? null : parse(text);
   }
 
-  /** Returns null for other text, which a user may have stored with an older version. */
+  /** Returns null for text in another format. */
   static Locations parse(String text) {
     try {
       Locations locations = new Locations(text);

@@ -103,9 +103,6 @@ final class Mount {
     if (errno == 0) {
       return;
     }
-    if (errno == Libc.ENODATA && Libc.probeAttribute(directory, ROOT_ATTRIBUTE) == 0) {
-      throw failure(directory + " is a writable mount of Forebay 0.2 or older; upgrade Forebay");
-    }
     String remedy = "; mount the claim there, or set " + MOUNT_KEY + claim + " to its mount point";
     if (errno == Libc.ENOENT) {
       throw failure(directory + " does not exist" + remedy);
