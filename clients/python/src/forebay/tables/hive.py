@@ -1,7 +1,9 @@
 """The files in those partitions of a Hive table that its metastore selects."""
 
+import functools
 import logging
-from collections.abc import Mapping
+import re
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from urllib.parse import urlsplit
@@ -22,15 +24,20 @@ _DEFAULT_PORT = 9083
 _TIMEOUT_MS = 300_000
 _CONCURRENT_LISTINGS = 16
 _ALL_PARTITIONS = -1
+_AZURE_AUTHORITY = re.compile(r"([^@]+)@([^.]+)\.(?:blob|dfs)\..+")
 
 _log = logging.getLogger(__name__)
 
 
 def files(name: str, where: str | None, options: Mapping[str, str], metastore: str) -> set[str]:
     directories = _directories(name, where, metastore)
-    io = PyArrowFileIO(dict(options))
+
+    @functools.cache
+    def io_of(account: str | None) -> PyArrowFileIO:
+        return PyArrowFileIO({**options, **({"adls.account-name": account} if account else {})})
+
     with ThreadPoolExecutor(_CONCURRENT_LISTINGS) as pool:
-        listings = list(pool.map(lambda directory: _list(io, directory), directories))
+        listings = list(pool.map(lambda directory: _list(io_of, directory), directories))
     empty = [one for one, listing in zip(directories, listings, strict=True) if not listing]
     if empty:
         _log.warning(
@@ -84,11 +91,15 @@ def _require_plain(name: str, table: Table) -> None:
         raise TableError(f"{name} has no location; if it is a view, name one of its tables")
 
 
-def _list(io: PyArrowFileIO, location: str) -> list[str]:
+def _list(io_of: Callable[[str | None], PyArrowFileIO], location: str) -> list[str]:
     directory = canonical(location).rstrip("/")
     scheme, _, rest = directory.partition("://")
     authority, slash, path = rest.partition("/")
+    # PyIceberg would take all of `CONTAINER@ACCOUNT.dfs.core.windows.net` for the container.
+    azure = _AZURE_AUTHORITY.fullmatch(authority)
+    authority, account = azure.groups() if azure else (authority, None)
     with explained(f"list {location}", "check --option and the store's credentials"):
+        io = io_of(account)
         # PyIceberg parses a URL, so it would cut the path at a `?` or `#`.
         scheme, authority, root = io.parse_location(f"{scheme}://{authority}/", io.properties)
         base = f"{root.rstrip('/')}{slash}{path}"
