@@ -13,6 +13,17 @@ from servers import on_both_paths
 
 
 @on_both_paths
+def test_python_threads_share_the_position_of_a_file(fs, folder):
+    fs.pipe_file(f"{folder}/file", b"0123\n56789")
+    with fs.open(f"{folder}/file") as file, ThreadPoolExecutor(1) as other:
+        file.seek(7)
+        other.submit(file.seek, 1).result()
+        assert file.read(2) == b"12"
+        file.seek(0)
+        assert file.readline() + other.submit(file.read, 2).result() == b"0123\n56"
+
+
+@on_both_paths
 def test_a_listing_has_sorted_names_with_types_and_sizes(fs, folder):
     fs.pipe({f"{folder}/b ü#?%+&.txt": b"123", f"{folder}/a/c": b""})
     listing = fs.ls(f"forebay://{folder}/")

@@ -27,8 +27,7 @@ OFFLINE = {"autoinstall_known_extensions": False}
 
 
 def duckdb_on(fs):
-    # Threads of DuckDB 2.0 seek and read in one file object of any fsspec file system at once.
-    connection = duckdb.connect(config={**OFFLINE, "threads": 1, "async_threads": 0})
+    connection = duckdb.connect(config={**OFFLINE, "threads": 8})
     connection.register_filesystem(fs)
     return connection
 
@@ -80,6 +79,16 @@ def test_a_table_is_read_from_the_bucket_only_once(cold_claim, store, files, rea
     assert len(cold) > len(before)
     pd.testing.assert_frame_equal(READERS[reader](), EVENTS)
     assert store.requests() == cold
+
+
+@on_both_paths
+def test_threads_of_duckdb_get_the_right_sum(cold_claim):
+    content = EVENTS[["id"]].to_parquet(row_group_size=2500, compression=None, use_dictionary=False)
+    cold_claim({"ids.parquet": content})
+    for _ in range(30):
+        with duckdb_on(fsspec.filesystem("forebay")) as connection:
+            total = connection.sql("SELECT sum(id) FROM 'forebay://data/ids.parquet'").fetchall()
+        assert total == [(sum(range(ROWS)),)]
 
 
 def write_with_pandas(fs, path):

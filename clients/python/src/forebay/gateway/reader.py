@@ -5,13 +5,14 @@ import io
 import os
 from typing import Any
 
+from ..files import SharedReader
 from .client import Client
 
 # What a request for a few bytes reads. A file up to this size takes one request.
 _BLOCK = 256 << 10
 
 
-class Reader(io.BufferedReader):
+class Reader(SharedReader):
     """Raises `ESTALE` once the object has been replaced or deleted."""
 
     def __init__(self, client: Client, name: str) -> None:
