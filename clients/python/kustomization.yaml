@@ -19,6 +19,7 @@ configMapGenerator:
   - src/forebay/mounted_draft.py
   - src/forebay/mounts.py
   - src/forebay/move.py
+  - src/forebay/position.py
   - src/forebay/sampler.py
   - src/forebay/sender.py
 - name: forebay-python-gateway

@@ -28,7 +28,7 @@ training-env:
 	@[ -x $(TRAINING_ENV)/bin/pip ] || micromamba create --quiet --yes --prefix $(TRAINING_ENV) --channel conda-forge \
 		python=3.13 pip pytorch-cpu=2.14.1
 	@$(TRAINING_ENV)/bin/python $(PIP) install --root-user-action=ignore -c clients/python/requirements.txt \
-		flit_core fsspec numpy pytest pytest-timeout accelerate==1.16.0 lightning==2.6.6 tensorflow-cpu==2.22.1
+		flit_core fsspec numpy pytest pytest-timeout accelerate==1.16.0 lightning==2.6.6 tensorflow-cpu==2.22.1 torchdata==0.11.0
 	@$(TRAINING_ENV)/bin/python $(INSTALL_PACKAGE) --root-user-action=ignore
 
 # PyTorch, Lightning, Accelerate and TensorFlow on real mounts. TensorFlow runs in a process of its

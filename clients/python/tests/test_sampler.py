@@ -90,6 +90,30 @@ def test_the_epoch_is_passed_on_also_after_pickling(mount):
     PrefetchSampler(range(3), PATHS).set_epoch(5)
 
 
+class Counting:
+    count = 0
+
+    def __iter__(self):
+        while self.count < 50:
+            self.count += 1
+            yield self.count
+
+    def state_dict(self):
+        return {"count": self.count}
+
+    def load_state_dict(self, state):
+        self.count = state["count"]
+
+
+def test_the_state_resumes_after_the_last_index_that_was_yielded(mount):
+    assert not hasattr(PrefetchSampler(range(3), PATHS), "state_dict")
+    sampler = PrefetchSampler(Counting(), PATHS, ahead=20)
+    restored = pickle.loads(pickle.dumps(sampler))
+    assert list(itertools.islice(sampler, 7)) == [*range(1, 8)]
+    restored.load_state_dict(sampler.state_dict())
+    assert list(restored) == [*range(8, 51)]
+
+
 def test_a_mount_that_hangs_delays_no_index_and_gets_the_latest_hints(mount):
     mount.answers.clear()
     epoch = iter(PrefetchSampler(range(5000), PATHS, ahead=1))

@@ -1,11 +1,13 @@
 """A sampler that has the files of its next indices loaded."""
 
+import itertools
 import os
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Sized
 from typing import Any, Generic, TypeVar, cast
 
 from .claims import StrPath
+from .position import Position, StatefulIterator, position_of
 from .sender import MAX_AHEAD, Sender
 
 T = TypeVar("T")
@@ -16,6 +18,9 @@ class PrefetchSampler(Generic[T]):
 
     `paths[index]` is the file of an index, as a local path or a `forebay://` URL. A sampler that
     yields lists is a batch sampler. `storage_options` are those of `forebay.ahead`.
+
+    If `sampler` or its iterator has `state_dict` and `load_state_dict`, so has this sampler or its
+    iterator. Their state resumes after the last item that was yielded.
     """
 
     def __init__(
@@ -34,6 +39,11 @@ class PrefetchSampler(Generic[T]):
         self.paths = paths
         self.ahead = ahead
         self._storage_options = storage_options
+        self._position = position_of(sampler)
+        # Loaders skip items themselves if a sampler lacks these methods.
+        if self._position:
+            self.state_dict = self._position.state_dict
+            self.load_state_dict = self._position.load_state_dict
 
     def __len__(self) -> int:
         return len(cast(Sized, self.sampler))
@@ -47,13 +57,35 @@ class PrefetchSampler(Generic[T]):
             sampler.set_epoch(epoch)
 
     def __iter__(self) -> Iterator[T]:
+        source = iter(self.sampler)
+        own = position_of(source)
+        positions = [position for position in (self._position, own) if position]
+        if not positions:
+            return self._hinted(_drain(source))
+        epoch = self._tracked(_drain(source), positions)
+        return StatefulIterator(epoch, own) if own else epoch
+
+    def _tracked(self, items: Iterator[T], positions: list[Position]) -> Iterator[T]:
+        rest = itertools.islice(items, max([position.take_skip() for position in positions]), None)
+        first = list(itertools.islice(rest, 1))
+        # Not earlier, because many samplers reset their state when they yield their first item.
+        for position in positions:
+            position.save()
+        for count, item in enumerate(self._hinted(itertools.chain(first, rest))):
+            for position in positions:
+                position.skip = count
+            yield item
+        for position in positions:
+            position.clear()
+
+    def _hinted(self, items: Iterator[T]) -> Iterator[T]:
         sender = Sender(self._storage_options)
         # Drawn from the sampler and not yielded yet, each with its number of files.
         window: deque[tuple[T, int]] = deque()
         files = 0
         unsent: list[str] = []
         try:
-            for item in self.sampler:
+            for item in items:
                 paths = self._paths_of(item)
                 window.append((item, len(paths)))
                 files += len(paths)
@@ -77,3 +109,8 @@ class PrefetchSampler(Generic[T]):
     def _paths_of(self, item: Any) -> list[str]:
         indices = item if isinstance(item, list) else [item]
         return [os.fspath(self.paths[index]) for index in indices]
+
+
+def _drain(iterator: Iterator[T]) -> Iterator[T]:
+    """The iterator of a sampler need not have `__iter__`."""
+    return map(next, itertools.repeat(iterator))
