@@ -59,7 +59,7 @@ pub(crate) fn name(mount_point: &Path) -> String {
     format!("{:016x}", xxh3_64(mount_point.as_os_str().as_bytes()))
 }
 
-/// The name that version 0.1 has stored: the hash of a `Path` as Rust 1.95 computes it.
+/// The name of such a directory: the hash of a `Path` as Rust 1.95 computes it.
 fn legacy_name(mount_point: &Path) -> String {
     let mut hasher = SipHasher13::new();
     let mut lengths = 0_u64;
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn the_directory_of_each_release_is_found() {
-        // As the programs of 0.1 and 0.2 name them.
+        // As released programs have named them.
         let (mount_point, first, second) = (
             Path::new("/tmp/data"),
             "f86ec877dea1d804",

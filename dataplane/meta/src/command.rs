@@ -183,7 +183,7 @@ pub enum Command {
     AdvanceRename { dir: Ino, step: RenameStep },
     /// Raises the feature level of the cluster. It never falls.
     RaiseLevel { level: Level },
-    /// A command of version 0.1 in a migrated journal. Never proposed.
+    /// A legacy command in a migrated journal. Never proposed.
     Legacy(Box<legacy::Change>),
     /// Makes the current run of a warm-up follow new files, or cancels that for good.
     FollowWarmup { name: String, following: Following },

@@ -83,7 +83,7 @@ struct Applying {
 pub struct Inspection {
     /// The last applied index.
     pub applied: u64,
-    /// Version 0.1 has written the tables.
+    /// They are legacy tables.
     pub is_legacy: bool,
 }
 
@@ -101,7 +101,7 @@ impl Meta {
         Ok(Inspection { applied, is_legacy })
     }
 
-    /// Opens the state in `kv`: creates the root in an empty store, and migrates tables of version 0.1. `cache_bytes`
+    /// Opens the state in `kv`: creates the root in an empty store, and migrates legacy tables. `cache_bytes`
     /// limits the memory for inodes and names.
     pub fn open(kv: Arc<dyn Kv>, cache_bytes: u64) -> Result<Meta> {
         let level = format::load(&*kv)?;

@@ -59,7 +59,7 @@ impl Stored {
         let place = || format!("cannot open data directory {shown}");
         journal::check(kv.clone(), tables.applied).with_context(place)?;
         let readable = check_entries(&*kv, tables.applied + 1);
-        // The tables are empty if version 0.1 was killed before their first flush.
+        // Legacy tables are empty if their master was killed before their first flush.
         let has_legacy_journal = (tables.is_legacy || readable.is_err()) && is_legacy(&*kv)?;
         if !has_legacy_journal {
             readable.with_context(place)?;
@@ -70,7 +70,7 @@ impl Stored {
         })
     }
 
-    /// Migrates a journal of version 0.1, before the tables are opened and migrate themselves. Each step is atomic,
+    /// Migrates a legacy journal, before the tables are opened and migrate themselves. Each step is atomic,
     /// and is recognized as done by the next start.
     pub(crate) fn migrate(self, data_dir: &DataDir, kv: &dyn Kv) -> anyhow::Result<()> {
         if self.has_legacy_tables || self.has_legacy_journal {
@@ -132,7 +132,7 @@ pub(crate) fn damaged(index: u64) -> String {
     format!("journal entry {index} is damaged: restore the master's data directory; {START_OVER}")
 }
 
-/// Whether version 0.1 can have written all entries.
+/// Whether all entries can be those of a legacy journal.
 pub(crate) fn is_legacy(kv: &dyn Kv) -> anyhow::Result<bool> {
     for command in commands(kv, 0) {
         if legacy::translate(&command?.1).is_none() {

@@ -220,7 +220,10 @@ impl Cluster {
 
     /// A Watch stream that is in force.
     pub(crate) async fn watch(&self) -> tonic::Streaming<v1::Invalidation> {
-        let request = v1::WatchRequest::default();
+        let request = v1::WatchRequest {
+            session: 0,
+            level: forebay_types::Level::HIGHEST.0,
+        };
         let mut stream = self.metadata().watch(request).await.unwrap().into_inner();
         let first = stream.message().await.unwrap().unwrap();
         assert!(first.entries.is_empty() && first.inodes.is_empty() && !first.all);

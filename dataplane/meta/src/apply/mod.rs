@@ -195,7 +195,7 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
         Command::RaiseLevel { level } => raise_level(txn, *level),
         Command::Legacy(change) => {
             let command = change.successor();
-            // Version 0.1 refused this, and the commands after it count on that.
+            // This was refused when it was first applied, and the commands after it count on that.
             if let Command::Mount { spec, .. } = &command
                 && let Some((_, row)) = txn.state.mounts.at(&spec.path)
                 && row.spec.uri != spec.uri

@@ -1,4 +1,4 @@
-//! Commands of version 0.1.
+//! Legacy commands.
 
 use super::mount::Spec;
 use crate::{
@@ -12,7 +12,7 @@ use bytes::Bytes;
 use forebay_types::{Access, Ino, MountId, Name, Op, RequestId, SetAttr};
 use serde::{Deserialize, Serialize};
 
-/// A command of version 0.1, with the fields of its successor in [`Command`] or [`Op`].
+/// A legacy command, with the fields of its successor in [`Command`] or [`Op`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Change {
     InitCluster(String),
@@ -37,7 +37,7 @@ pub enum Change {
     RemoveWarmup(String, bool),
 }
 
-/// An entry of the journal of version 0.1 in today's encoding; `None` if it is no such entry, which is also true of
+/// An entry of a legacy journal in today's encoding; `None` if it is no such entry, which is also true of
 /// every result of this function.
 pub fn translate(entry: &[u8]) -> Option<Vec<u8>> {
     let changes: Vec<(i64, Option<RequestId>, Change)> = decode_whole(entry).ok()?;

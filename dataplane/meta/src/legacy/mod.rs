@@ -1,5 +1,5 @@
-//! Reads what version 0.1 has stored (`docs/decisions/0039-data-of-version-0-1.md`). Its formats have the same
-//! number as those of 0.2, but other mounts and other commands. The types here never change.
+//! Reads *legacy* data: what version 0.1 has stored (`docs/decisions/0039-data-of-version-0-1.md`). Its formats have the same
+//! number as later ones, but other mounts and other commands. The types here never change.
 
 mod change;
 mod mount;

@@ -1,4 +1,4 @@
-//! Mounts of version 0.1.
+//! Legacy mounts.
 
 use forebay_types::{MountSpec, Sealed, SyncPolicy};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Tables of version 0.1. They differ from today's in the rows of mounts, and do not count directories.
+//! Legacy tables. They differ from today's in the rows of mounts, and do not count directories.
 
 use super::mount::Spec;
 use crate::{
@@ -18,7 +18,7 @@ use std::{collections::BTreeMap, sync::Arc};
 /// Follows the counters in their row. No later version writes it.
 const MARK: &[u8] = &[1];
 
-/// The changes that turn tables of version 0.1 into today's; `None` for other tables. Reads every inode.
+/// The changes that turn legacy tables into today's; `None` for other tables. Reads every inode.
 pub(crate) fn migration(reader: &dyn Read) -> Result<Option<Batch>> {
     let row = reader.get(&schema::counters())?.unwrap_or_default();
     let Ok((counters, MARK)) = postcard::take_from_bytes::<Counters>(&row) else {

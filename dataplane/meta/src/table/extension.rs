@@ -15,7 +15,7 @@ pub(crate) struct Extension {
     /// The names of a file beside its first one. Encoded only if there are some, and read by [`super::inode::decode`].
     #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
     pub(crate) links: Vec<(Ino, Name)>,
-    /// From the feature level of version 0.4. Encoded and read in the same way.
+    /// From feature level 2 on. Encoded and read in the same way.
     #[serde(skip_deserializing, skip_serializing_if = "Object::is_empty")]
     pub(crate) object: Object,
 }

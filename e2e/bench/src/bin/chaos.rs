@@ -1,4 +1,4 @@
-//! `make chaos`: three masters, killed and stopped under clients.
+//! `make bench WHAT=chaos`: three masters, killed and stopped under clients.
 
 use clap::Parser;
 use forebay_bench::chaos::{self, Fault, Plan};

@@ -1,4 +1,4 @@
-//! `make fleet`: thousands of workers and clients against real masters.
+//! `make bench WHAT=fleet`: thousands of workers and clients against real masters.
 
 use clap::Parser;
 use forebay_bench::fleet::{self, Plan, Share};

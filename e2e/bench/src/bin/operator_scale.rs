@@ -1,4 +1,4 @@
-//! `make operator-scale`: the operator under very many nodes and Datasets.
+//! `make bench WHAT=operator-scale`: the operator under very many nodes and Datasets.
 
 use clap::Parser;
 use forebay_bench::operator_scale::{self, Plan};

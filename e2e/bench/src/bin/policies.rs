@@ -1,4 +1,4 @@
-//! `make policies`: hit ratios of the eviction policies beside the optimum.
+//! `make bench WHAT=policies`: hit ratios of the eviction policies beside the optimum.
 
 use clap::Parser;
 use forebay_bench::policies;

@@ -1,4 +1,4 @@
-//! `make scale`: the metadata of very many files on this machine.
+//! `make bench WHAT=scale`: the metadata of very many files on this machine.
 
 use clap::Parser;
 use forebay_bench::scale::{Builder, Plan, Tree, measure};

@@ -1,4 +1,4 @@
-//! `make operator-scale`: the operator under very many nodes, most of them fake, and very many Datasets.
+//! `make bench WHAT=operator-scale`: the operator under very many nodes, most of them fake, and very many Datasets.
 
 mod arrivals;
 mod audit;

@@ -1,4 +1,4 @@
-//! Every kind of fault once, under clients: what `make chaos` does for longer.
+//! Every kind of fault once, under clients: what `make bench WHAT=chaos` does for longer.
 
 use forebay_bench::chaos::{self, Fault, Plan};
 use std::collections::BTreeSet;

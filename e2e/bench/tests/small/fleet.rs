@@ -1,4 +1,4 @@
-//! Few simulated workers and clients: what `make fleet` does with thousands.
+//! Few simulated workers and clients: what `make bench WHAT=fleet` does with thousands.
 
 use serde_json::Value;
 use std::process::Command;

@@ -21,7 +21,7 @@ pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
             .context("pods must reach this machine")?,
     );
     let (model, host) = (
-        env::var("MODEL").context("run make test-hub")?,
+        env::var("MODEL").context("run make scenarios VARIANT=hub")?,
         cluster.setting("HOST_IP")?,
     );
     // Clients tell a hub from its CDN by the host. The address goes with the bridge.

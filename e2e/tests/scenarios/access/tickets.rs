@@ -330,7 +330,15 @@ fn a_watch_shows_no_foreign_names_and_a_revoked_ticket_ends_access() {
     let (mut scene, thief, victim) = Scene::with_two_volumes();
     let own = scene.resolve(&thief, "/ml/data/own").unwrap();
     let other = scene.resolve(&victim, "/ml/data/other").unwrap();
-    let watch = scene.call(async || thief.metadata().watch(v1::WatchRequest::default()).await);
+    let watch = scene.call(async || {
+        thief
+            .metadata()
+            .watch(v1::WatchRequest {
+                session: 0,
+                level: forebay_types::Level::HIGHEST.0,
+            })
+            .await
+    });
     let mut watch = watch.unwrap().into_inner();
     let mut next_change = |scene: &Scene| {
         let mut messages =

@@ -27,7 +27,7 @@ fn the_running_host_serves_on_and_a_later_one_gets_the_open_file() {
     let mut node = Node::start();
     let mut program = Program::start(&writable_volume(&node, "through"));
     program.run("file = open('file', 'wb', 0); file.write(b'a')");
-    // Hosts before version 0.3 have left no settings.
+    // As if the host had left no settings.
     let nodes = nodes_file(&node.keeper);
     let settings = fs::read(&nodes).unwrap();
     fs::write(&nodes, "").unwrap();

@@ -1,4 +1,4 @@
-//! `make bench-pods`: Forebay in a pod of the test cluster, against an `emptyDir` of the same pod.
+//! `make bench WHAT=pods`: Forebay in a pod of the test cluster, against an `emptyDir` of the same pod.
 //!
 //! This program is also the image of that pod, so no interpreter and no process start is measured.
 
