@@ -250,6 +250,7 @@ impl Node {
             // The library would pass it on, perhaps back and forth between two that each take
             // the other for the leader. The one that asked asks again.
             MessageType::MsgReadIndex if self.raw.raft.state != StateRole::Leader => return Ok(()),
+            MessageType::MsgReadIndex => self.reads.add_serial(&mut message.entries[0].data),
             MessageType::MsgTimeoutNow if self.is_busy() => return Ok(()),
             MessageType::MsgRequestPreVote if self.contests(&message) => return Ok(()),
             MessageType::MsgSnapshot => {
@@ -581,7 +582,8 @@ impl Node {
     }
 }
 
-fn send(message: Message) -> Output {
+fn send(mut message: Message) -> Output {
+    reads::remove_serial(&mut message);
     Output::Send(Box::new(message))
 }
 

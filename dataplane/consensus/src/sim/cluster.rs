@@ -136,7 +136,10 @@ impl Cluster {
                 self.replicas[node as usize - 1].inside(life, what, world)
             }
             Happening::Message { node, bytes } => {
-                self.replicas[node as usize - 1].message(&bytes, world);
+                match world.conditions.backlog(node, world.now) {
+                    Some(delay) => world.after(delay, Happening::Message { node, bytes }),
+                    None => self.replicas[node as usize - 1].message(&bytes, world),
+                }
                 Ok(())
             }
             Happening::Request { node, request } => {

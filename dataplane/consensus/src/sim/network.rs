@@ -124,6 +124,15 @@ impl Conditions {
             .max()
     }
 
+    /// After how long a paused node reads a message that arrives `now`. Its connections have backlogs when it resumes, and it
+    /// does not read them in step.
+    pub(crate) fn backlog(&mut self, node: u64, now: Time) -> Option<Time> {
+        let pauses = self.of(Kind::Pause).filter(|fault| fault.a == node);
+        let pause = *pauses.max_by_key(|fault| fault.until())?;
+        let position = (now - pause.at) / 8 + self.network.u64(1..16);
+        Some(pause.until() - now + position)
+    }
+
     /// Whether a node has crashed and is not to be back yet.
     pub(crate) fn is_down(&self, node: u64) -> bool {
         self.of(Kind::PowerLoss).next().is_some()

@@ -42,6 +42,23 @@ fn all_is_well_under_faults() {
     assert_eq!(figures.undecided, 0, "{figures:?}");
 }
 
+/// Each node in turn stands still for longer than an election, with reads under way. It does not hear of its
+/// successor at once.
+#[test]
+fn a_paused_leader_serves_no_stale_read() {
+    let pauses = (0..13).map(|n| {
+        let at = 400 + n * 350;
+        let node = n % 3 + 1;
+        format!("{at}+300:pause:{node}:0 {}+270:isolate:{node}:0", at + 60)
+    });
+    let schedule: Schedule = pauses.collect::<Vec<_>>().join(" ").parse().unwrap();
+    for seed in (0..400).filter(|seed| size_of(*seed) == (3, 0)) {
+        if let Err(violation) = cluster::run(setting(seed, None), &schedule).result {
+            panic!("seed {seed}: {}: {}", violation.rule, violation.what);
+        }
+    }
+}
+
 /// The first seed that finds out a mutation, and the rule that it breaks.
 fn found_out(mutation: Mutation) -> (u64, &'static str) {
     (0..FOUND_WITHIN)
