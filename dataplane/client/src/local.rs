@@ -212,6 +212,11 @@ pub trait LocalWorker: Send + Sync + 'static {
     /// store, and the master knows.
     async fn ensure(&self, lease: LeaseId, range: Range<u64>) -> Result<Ensured>;
 
+    /// As [`LocalWorker::ensure`], but cached pages are first compared with their checksums, and replaced if they are damaged.
+    async fn ensure_intact(&self, lease: LeaseId, range: Range<u64>) -> Result<Ensured> {
+        self.ensure(lease, range).await
+    }
+
     /// Reads bytes from another worker or the under store, bypassing the cache.
     async fn read(&self, file: &FileRef, range: Range<u64>) -> Result<Bytes>;
 

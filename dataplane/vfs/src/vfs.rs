@@ -77,6 +77,20 @@ impl OpenFile {
         self.vfs.read_patiently(self.handle(), range).await
     }
 
+    /// Reads bytes that will be stored again, and so must not have the damage of a cache disk.
+    pub(crate) async fn read_intact(&self, range: Range<u64>) -> Result<Data> {
+        if let Some((lease, local)) = self.handle().lease().zip(self.vfs.local.as_ref())
+            && !matches!(
+                local.ensure_intact(lease, range.clone()).await,
+                Ok(Ensured::Present)
+            )
+        {
+            // The cached file may have a dropped page now.
+            self.handle().distrust();
+        }
+        self.read_patiently(range).await
+    }
+
     /// As [`Vfs::fill`], unless the cache would not keep the file.
     pub(crate) async fn fill(&self, range: Range<u64>) -> Result<Option<&Arc<File>>> {
         if matches!(self.handle().source(), Source::Homes(_)) {

@@ -19,7 +19,9 @@ use forebay_cache::{CachedFile, Lease, Store};
 use forebay_client::{Ensured, Error, Homes, LeaseId, LocalFile, Result, disk::Disk};
 use forebay_service::Shutdown;
 use forebay_types::{
-    Code, FileId, FileRef, MountId, PAGE_SIZE, Tag, error::chain, page::page_count,
+    Code, FileId, FileRef, MountId, PAGE_SIZE, Tag,
+    error::chain,
+    page::{page_count, pages_of},
 };
 use parking_lot::Mutex;
 use quick_cache::{UnitWeighter, sync::Cache};
@@ -330,6 +332,18 @@ impl Engine {
             Ensured::NotCached => self.filler.note_bypass(&leased.file_ref),
         }
         Ok(ensured)
+    }
+
+    /// Drops the damaged pages of a range, so that they are fetched again. `false`: the disk cannot read them.
+    pub(crate) async fn drop_damaged(&self, file: &Arc<CachedFile>, range: Range<u64>) -> bool {
+        let store = self.store.clone();
+        let file = file.clone();
+        let pages = pages_of(range, file.size());
+        let verified = self.disk.blocking(move || store.verify_again(&file, pages));
+        verified
+            .await
+            .inspect_err(|error| tracing::debug!(%error, "cannot verify a cached file"))
+            .is_ok()
     }
 
     /// Reads bytes, bypassing the cache.

@@ -1,4 +1,4 @@
-//! Verifies the checksums of pages before their first use.
+//! Verifies the checksums of pages before their first use, and before they are copied.
 
 use crate::{
     CachedFile, Error, Store,
@@ -24,9 +24,32 @@ impl Store {
     /// Verifies the unverified pages in `pages`, and drops those with a wrong checksum. Cheap if
     /// there are none.
     pub fn verify(&self, file: &Arc<CachedFile>, pages: Range<PageIndex>) -> Result<(), Error> {
+        self.verify_among(file, pages, PageSet::unverified, PageSet::is_unverified)
+    }
+
+    /// Verifies all cached pages in `pages`, and drops those with a wrong checksum. A disk may have damaged them since their
+    /// first use, and no checksum of a copy would show that.
+    pub fn verify_again(
+        &self,
+        file: &Arc<CachedFile>,
+        pages: Range<PageIndex>,
+    ) -> Result<(), Error> {
+        let held = |set: &PageSet, pages: Range<PageIndex>| {
+            pages.filter(|page| set.holds(*page)).collect()
+        };
+        self.verify_among(file, pages, held, PageSet::holds)
+    }
+
+    fn verify_among(
+        &self,
+        file: &Arc<CachedFile>,
+        pages: Range<PageIndex>,
+        select: fn(&PageSet, Range<PageIndex>) -> Vec<PageIndex>,
+        is_still: fn(&PageSet, PageIndex) -> bool,
+    ) -> Result<(), Error> {
         let todo = {
             let mut state = file.state.lock();
-            let todo = state.pages.unverified(pages);
+            let todo = select(&state.pages, pages);
             if todo.is_empty() {
                 return Ok(());
             }
@@ -35,12 +58,17 @@ impl Store {
             state.leases += 1;
             todo
         };
-        let result = self.verify_pages(file, &todo);
+        let result = self.verify_pages(file, &todo, is_still);
         self.release(file, false);
         result
     }
 
-    fn verify_pages(&self, file: &Arc<CachedFile>, pages: &[PageIndex]) -> Result<(), Error> {
+    fn verify_pages(
+        &self,
+        file: &Arc<CachedFile>,
+        pages: &[PageIndex],
+        is_still: fn(&PageSet, PageIndex) -> bool,
+    ) -> Result<(), Error> {
         let disk = file.file()?;
         let mut buffer = vec![0; VERIFY_CHUNK.min(file.size()) as usize];
         for page in pages {
@@ -49,9 +77,9 @@ impl Store {
             });
             match is_intact {
                 Ok(true) => file.state.lock().pages.mark_verified(*page),
-                Ok(false) => self.drop_wrong(file, *page, PageSet::is_unverified),
+                Ok(false) => self.drop_wrong(file, *page, is_still),
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                    self.drop_wrong(file, *page, PageSet::is_unverified);
+                    self.drop_wrong(file, *page, is_still);
                 }
                 Err(error) => return Err(self.unreadable(file, error)),
             }

@@ -30,6 +30,28 @@ const REUSES: usize = 256;
 /// How long the worker may take to find space on a disk: longer than it waits for eviction.
 const RESERVE: Duration = Duration::from_secs(15);
 
+impl SocketWorker {
+    async fn ask_for_range(
+        &self,
+        lease: LeaseId,
+        range: Range<u64>,
+        verify: bool,
+    ) -> Result<Ensured> {
+        let call = Call::Ensure(LocalEnsure {
+            lease: self.worker_lease(lease)?,
+            offset: range.start,
+            length: range.end.saturating_sub(range.start),
+            verify,
+        });
+        match self.call(call, None).await {
+            Ok(_) => Ok(Ensured::Present),
+            // The protocol has no other value for "not cached".
+            Err(error) if error.code == Code::NoSpace => Ok(Ensured::NotCached),
+            Err(error) => Err(error),
+        }
+    }
+}
+
 #[async_trait]
 impl LocalWorker for SocketWorker {
     async fn id(&self) -> Result<WorkerId> {
@@ -78,19 +100,11 @@ impl LocalWorker for SocketWorker {
     }
 
     async fn ensure(&self, lease: LeaseId, range: Range<u64>) -> Result<Ensured> {
-        let lease = self.worker_lease(lease)?;
-        let length = range.end.saturating_sub(range.start);
-        let call = Call::Ensure(LocalEnsure {
-            lease,
-            offset: range.start,
-            length,
-        });
-        match self.call(call, None).await {
-            Ok(_) => Ok(Ensured::Present),
-            // The protocol has no other value for "not cached".
-            Err(error) if error.code == Code::NoSpace => Ok(Ensured::NotCached),
-            Err(error) => Err(error),
-        }
+        self.ask_for_range(lease, range, false).await
+    }
+
+    async fn ensure_intact(&self, lease: LeaseId, range: Range<u64>) -> Result<Ensured> {
+        self.ask_for_range(lease, range, true).await
     }
 
     async fn read(&self, file: &FileRef, range: Range<u64>) -> Result<Bytes> {

@@ -160,7 +160,9 @@ impl Draft {
         self.context.reserve_copy(to, size).await?;
         let pieces = stream::iter((0..size).step_by(PIECE as usize));
         let pieces = pieces.map(|offset| async move {
-            let piece = original.read_patiently(offset..offset + PIECE).await?;
+            let piece = original
+                .read_intact(offset..size.min(offset + PIECE))
+                .await?;
             self.context
                 .write_into(to, offset, &piece, EDITED_FOLIO)
                 .await

@@ -63,6 +63,16 @@ impl LocalWorker for LocalSession {
         self.engine.ensure(self.owner, lease, range).await
     }
 
+    async fn ensure_intact(&self, lease: LeaseId, range: Range<u64>) -> Result<Ensured> {
+        let leased = self.engine.leases.get(self.owner, lease);
+        if let Some(file) = leased.as_ref().and_then(|leased| leased.file())
+            && !self.engine.drop_damaged(file, range.clone()).await
+        {
+            return Ok(Ensured::NotCached);
+        }
+        self.ensure(lease, range).await
+    }
+
     async fn read(&self, file: &FileRef, range: Range<u64>) -> Result<Bytes> {
         self.engine.read(file, range).await
     }

@@ -10,7 +10,7 @@ use crate::{
 use bytes::Bytes;
 use forebay_cache::{CachedFile, Lease};
 use forebay_client::{Ensured, Error, Result};
-use forebay_types::{Code, FileRef, page::pages_of};
+use forebay_types::{Code, FileRef, PAGE_SIZE, page::pages_of};
 use futures::Stream;
 use rustix::io::{ReadWriteFlags, preadv2};
 use std::{
@@ -31,6 +31,8 @@ pub(crate) struct ReadStream {
     file_ref: Arc<FileRef>,
     /// The bytes not sent yet.
     range: Range<u64>,
+    /// The end of the bytes that were verified for this stream.
+    verified_until: u64,
     access: Access,
     origin: Origin,
 }
@@ -39,7 +41,7 @@ enum Origin {
     Cache {
         fill: FillHandle,
         file: Arc<File>,
-        _lease: Lease,
+        lease: Lease,
     },
     /// Only the pages that are cached.
     Held { file: Arc<File>, lease: Lease },
@@ -77,11 +79,7 @@ impl ReadStream {
                     } else if is_use && !continues_scan(lease.file(), range.start) {
                         engine.store.record_use(lease.file());
                     }
-                    Origin::Cache {
-                        fill,
-                        file,
-                        _lease: lease,
-                    }
+                    Origin::Cache { fill, file, lease }
                 }
                 Err(error) => {
                     tracing::debug!(%error, "bypassing the cache");
@@ -93,6 +91,7 @@ impl ReadStream {
             engine,
             file_ref,
             range,
+            verified_until: 0,
             access,
             origin,
         }
@@ -115,15 +114,35 @@ impl ReadStream {
             engine,
             file_ref: Arc::new(file_ref),
             range: range.start.min(end)..end,
+            verified_until: 0,
             access: Access::LOCAL,
             origin: Origin::Held { file, lease },
         })
     }
 
-    pub(crate) fn pieces(self) -> impl Stream<Item = Result<Bytes>> + Send {
-        futures::stream::try_unfold(self, |mut stream| async move {
+    /// `verify`: damaged pages count as not cached.
+    pub(crate) fn pieces(self, verify: bool) -> impl Stream<Item = Result<Bytes>> + Send {
+        futures::stream::try_unfold(self, move |mut stream| async move {
+            if verify {
+                stream.verify_next_page().await?;
+            }
             Ok(stream.next().await?.map(|piece| (piece, stream)))
         })
+    }
+
+    async fn verify_next_page(&mut self) -> Result<()> {
+        let next = self.range.start..step(self.range.start, self.range.end, PAGE_SIZE);
+        let (Origin::Cache { lease, .. } | Origin::Held { lease, .. }) = &self.origin else {
+            return Ok(());
+        };
+        if next.end <= self.verified_until || next.is_empty() {
+            return Ok(());
+        }
+        self.verified_until = next.end;
+        if !self.engine.drop_damaged(lease.file(), next).await {
+            return Err(not_cached());
+        }
+        Ok(())
     }
 
     async fn next(&mut self) -> Result<Option<Bytes>> {

@@ -135,7 +135,7 @@ impl Reads {
         };
         let engine = self.engine.clone();
         let is_across_zones = differ(&request.zone, &engine.sources.view().topology.zone().name);
-        let pieces = stream.pieces().map(move |piece| {
+        let pieces = stream.pieces(request.verify).map(move |piece| {
             let _member = &member;
             let piece = piece.map_err(|error| status(error.code, error.message))?;
             if engine.filler.is_continued(id) {

@@ -169,18 +169,21 @@ impl Connection {
             }
             Some(Call::Ensure(ensure)) => {
                 let range = ensure.offset..ensure.offset.saturating_add(ensure.length);
-                self.session
-                    .ensure(LeaseId(ensure.lease), range)
-                    .await
-                    .and_then(|ensured| {
-                        match ensured {
-                            Ensured::Present => Ok((LocalResponse::default(), None)),
-                            // The protocol has no separate value for this.
-                            Ensured::NotCached => {
-                                Err(Error::new(Code::NoSpace, "the cache cannot take the bytes"))
-                            }
+                let lease = LeaseId(ensure.lease);
+                let ensured = if ensure.verify {
+                    self.session.ensure_intact(lease, range)
+                } else {
+                    self.session.ensure(lease, range)
+                };
+                ensured.await.and_then(|ensured| {
+                    match ensured {
+                        Ensured::Present => Ok((LocalResponse::default(), None)),
+                        // The protocol has no separate value for this.
+                        Ensured::NotCached => {
+                            Err(Error::new(Code::NoSpace, "the cache cannot take the bytes"))
                         }
-                    })
+                    }
+                })
             }
             Some(Call::Draft(mount)) => {
                 self.session.create_draft(MountId(mount)).await.map(created)

@@ -249,6 +249,7 @@ impl Fetch {
             offset: self.range.start,
             length: self.range.end - self.range.start,
             from_peer: true,
+            verify: true,
             is_continued: self.is_continued,
             zone: self.sources.view().topology.zone().name.clone(),
             ..v1::ReadRequest::default()

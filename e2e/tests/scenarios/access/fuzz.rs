@@ -235,6 +235,7 @@ fn fuzz_packets_to_a_worker() {
     let corpus = [
         open.clone(),
         packet(Call::Ensure(v1::LocalEnsure {
+            verify: true,
             lease: 1,
             offset: 1,
             length: u64::MAX,
