@@ -164,6 +164,7 @@ impl FuseHost {
             device: session.clone(),
             keeper,
             is_alone,
+            can_expire: capabilities & capability::HAS_EXPIRE_ONLY != 0,
         };
         let (invalidations, notifying) = invalidate::start(notified, inherited, ended.clone())?;
         fs.start();

@@ -5,7 +5,8 @@ use super::{
     draft_log::{DraftLog, Left},
     failure::{Result, name_of, stale},
     flocks::Flocks,
-    leased_names::LeasedNames,
+    granted_names::{GrantedNames, NameLog},
+    leased_names::{self, LeasedNames},
     links,
     mount_root::{Location, MountRoot},
     nodes::{Nodes, Settings},
@@ -48,6 +49,7 @@ pub struct Fs<B> {
     pub(super) drafts: Arc<OpenDrafts<B>>,
     pub(super) second_opens: SecondOpens,
     directories: Directories,
+    granted: Mutex<GrantedNames>,
     ownership: RwLock<Ownership>,
     usage: LastUsage,
     /// Counters.
@@ -114,6 +116,7 @@ impl<B: Backing> Fs<B> {
             writing: None,
             second_opens: SecondOpens::default(),
             directories: Directories::default(),
+            granted: Mutex::default(),
             ownership: RwLock::default(),
             usage: LastUsage::default(),
             metrics,
@@ -424,9 +427,25 @@ impl<B: Backing> Fs<B> {
     }
 
     pub(super) fn move_lease(&self, from: (Ino, &[u8]), to: (Ino, &[u8])) {
-        if let Some(writing) = &self.writing {
-            writing.leased.lock().rename(from, to, Instant::now());
+        if let Some(writing) = &self.writing
+            && writing.leased.lock().rename(from, to, Instant::now())
+        {
+            self.record_lease(to.0, to.1, leased_names::LONGEST);
         }
+    }
+
+    /// Records that the kernel gets a lease for a name, or for its absence.
+    pub(crate) fn record_lease(&self, parent: Ino, name: &[u8], lease: Duration) {
+        if !lease.is_zero() {
+            self.granted
+                .lock()
+                .record(parent, name, lease, Instant::now());
+        }
+    }
+
+    /// The names that have got a lease since the last call, and may still have it.
+    pub(crate) fn take_leased_names(&self) -> NameLog {
+        self.granted.lock().take(Instant::now())
     }
 
     /// Attributes.

@@ -11,7 +11,7 @@ use std::{
 };
 
 /// The longest lease.
-const LONGEST: Duration = Duration::from_mins(1);
+pub(super) const LONGEST: Duration = Duration::from_mins(1);
 /// Names that get a lease within that time, at 9 to 18 bytes each.
 const MOST: usize = 1 << 20;
 
@@ -56,12 +56,14 @@ impl LeasedNames {
         now < self.unknown_until || self.periods.iter().any(|names| names.contains(&hash))
     }
 
-    /// The kernel moves a lease with its name.
-    pub(super) fn rename(&mut self, from: (Ino, &[u8]), to: (Ino, &[u8]), now: Instant) {
-        if self.may_have(from, now) {
+    /// The kernel moves a lease with its name. Returns whether there may be one.
+    pub(super) fn rename(&mut self, from: (Ino, &[u8]), to: (Ino, &[u8]), now: Instant) -> bool {
+        let may_have = self.may_have(from, now);
+        if may_have {
             self.advance(now);
             self.periods[0].insert(self.hasher.hash_one(to));
         }
+        may_have
     }
 }
 

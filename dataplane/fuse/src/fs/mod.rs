@@ -12,6 +12,7 @@ mod failure;
 mod file_system;
 mod files;
 mod flocks;
+pub(crate) mod granted_names;
 mod leased_names;
 pub(crate) mod links;
 mod locks;

@@ -7,9 +7,6 @@ use super::{
 use serde::{Deserialize, Serialize};
 use std::{env, fs, io, path::Path, sync::LazyLock};
 
-/// Minor version of the protocol that brought `FUSE_NOTIFY_INC_EPOCH`.
-const EPOCH_SINCE: u32 = 44;
-
 /// Whether `FOREBAY_KERNEL_FEATURES=off` says to use nothing that the oldest supported kernel lacks.
 pub(crate) fn are_off() -> bool {
     static ARE_OFF: LazyLock<bool> = LazyLock::new(|| {
@@ -25,7 +22,7 @@ pub(crate) struct KernelFeatures {
     pub(crate) passthrough: bool,
     /// It repeats requests that a FUSE host has not answered, so that the FUSE host need not record them.
     pub(crate) takeover: bool,
-    /// It forgets all cached names of a mount at once.
+    /// It ends the lease of a name without dropping the name, so that all names of a mount can be invalidated.
     pub(crate) invalidation: bool,
 }
 
@@ -34,7 +31,7 @@ impl KernelFeatures {
         KernelFeatures {
             passthrough: offer.capabilities & capability::PASSTHROUGH != 0,
             takeover: offer.capabilities & capability::HAS_RESEND != 0,
-            invalidation: offer.minor >= EPOCH_SINCE,
+            invalidation: offer.capabilities & capability::HAS_EXPIRE_ONLY != 0,
         }
     }
 
@@ -74,8 +71,8 @@ mod tests {
         };
         // Linux 5.15 (Ubuntu 22.04), 6.8 (Ubuntu 24.04), 6.12 and 6.18, each with some of its other flags.
         assert_eq!(message(56, 34, 0x3fff_fffb), can(false, false, false));
-        assert_eq!(message(104, 39, 0x1f_7fff_fffb), can(false, false, false));
-        assert_eq!(message(104, 41, 0x1ff_7fff_fffb), can(true, true, false));
+        assert_eq!(message(104, 39, 0x1f_7fff_fffb), can(false, false, true));
+        assert_eq!(message(104, 41, 0x1ff_7fff_fffb), can(true, true, true));
         assert_eq!(message(104, 45, 0x5ff_7fff_fffb), can(true, true, true));
         assert!(Offer::parse(&[0; 40]).is_none());
     }

@@ -11,11 +11,11 @@
 use super::{
     backing::BackingFile,
     protocol::notification::{
-        expire_name, forget_attributes, forget_content, forget_name, raise_epoch, send_all,
+        expire_name, forget_attributes, forget_content, forget_name, send_all,
     },
 };
 use crate::{
-    fs::{Fs, links::names_of},
+    fs::{Fs, granted_names::NameLog, links::names_of},
     keeper::KeeperClient,
 };
 use forebay_types::{Ino, Name};
@@ -24,7 +24,7 @@ use std::{
     collections::{BTreeSet, VecDeque},
     fs::File,
     io,
-    sync::{Arc, Once},
+    sync::Arc,
     thread,
     time::Duration,
 };
@@ -83,10 +83,12 @@ pub(crate) struct Mount {
     pub(crate) keeper: Option<Arc<KeeperClient>>,
     /// No other mount has the same session with the masters, so the kernel knows all its changes.
     pub(crate) is_alone: bool,
+    /// The kernel can end the lease of a name without dropping the name.
+    pub(crate) can_expire: bool,
 }
 
-/// Passes invalidations of the namespace on until `ended`. If the queue overflows, everything is invalidated; so it is
-/// if the kernel may have answers of a predecessor.
+/// Passes invalidations of the namespace on until `ended`. If the queue overflows, everything is invalidated. The
+/// names that a predecessor has given the kernel are unknown, and expire with their leases.
 pub(crate) fn start(
     mount: Mount,
     inherited: bool,
@@ -98,11 +100,12 @@ pub(crate) fn start(
         mount,
         runtime: Handle::current(),
         again: VecDeque::new(),
+        expired: None,
     };
     let thread = thread::Builder::new().name("fuse-notify".to_owned());
     let thread = thread.spawn(move || {
         if inherited {
-            invalidator.all();
+            invalidator.inode(Ino::ROOT);
         }
         invalidator.run(received, &ended);
     })?;
@@ -115,6 +118,8 @@ struct Invalidator {
     runtime: Handle,
     /// Notifications to send a second time, and when.
     again: VecDeque<(Instant, Vec<Vec<u8>>)>,
+    /// The names whose leases were all ended, and when that is repeated.
+    expired: Option<(Instant, NameLog)>,
 }
 
 /// Why the thread wakes up.
@@ -122,6 +127,7 @@ enum Wake {
     Change(Invalidation),
     Job(Job),
     Again,
+    AllAgain,
     End,
 }
 
@@ -129,11 +135,13 @@ impl Invalidator {
     fn run(&mut self, mut jobs: mpsc::Receiver<Job>, ended: &CancellationToken) {
         loop {
             let again = self.again.front().map(|(at, _)| *at);
+            let all_again = self.expired.as_ref().map(|(at, _)| *at);
             let wake = self.runtime.block_on(async {
                 tokio::select! {
                     () = ended.cancelled() => Wake::End,
                     Some(job) = jobs.recv() => Wake::Job(job),
                     () = sleep_until(again.unwrap_or_else(Instant::now)), if again.is_some() => Wake::Again,
+                    () = sleep_until(all_again.unwrap_or_else(Instant::now)), if all_again.is_some() => Wake::AllAgain,
                     change = self.changes.recv() => match change {
                         Ok(change) => Wake::Change(change),
                         Err(RecvError::Lagged(_)) => Wake::Change(Invalidation::All),
@@ -151,6 +159,12 @@ impl Invalidator {
                     let (_, names) = self.again.pop_front().expect("it was due");
                     self.send(&names);
                 }
+                Wake::AllAgain => {
+                    let (_, mut names) = self.expired.take().expect("it was due");
+                    // With the answers that were under way the first time.
+                    names.append(self.mount.fs.take_leased_names());
+                    self.expire(&names);
+                }
                 Wake::End => return,
             }
         }
@@ -164,6 +178,7 @@ impl Invalidator {
             Err(TryRecvError::Empty | TryRecvError::Closed) => None,
         });
         let changes: Vec<_> = first.into_iter().chain(waiting.take(most)).collect();
+        let mut is_all = false;
         let (fs, device) = (&self.mount.fs, &self.mount.device);
         let (mut inodes, mut parents) = (BTreeSet::new(), BTreeSet::new());
         let (mut names, mut files) = (Vec::new(), Vec::new());
@@ -172,7 +187,7 @@ impl Invalidator {
             match change {
                 Invalidation::Entry(parent, name) | Invalidation::OwnEntry(parent, name) => {
                     if fs.root().leads_through(parent, &name) {
-                        self.all();
+                        is_all = true;
                         continue;
                     }
                     let parent = fs.root().kernel_ino(parent);
@@ -189,7 +204,7 @@ impl Invalidator {
                     inodes.insert(fs.root().kernel_ino(ino));
                     files.extend(node);
                 }
-                Invalidation::All => self.all(),
+                Invalidation::All => is_all = true,
             }
         }
         self.send(&names);
@@ -203,6 +218,9 @@ impl Invalidator {
         }
         if fs.is_writable() && !names.is_empty() {
             self.again.push_back((Instant::now() + AGAIN, names));
+        }
+        if is_all {
+            self.all();
         }
     }
 
@@ -254,24 +272,26 @@ impl Invalidator {
         }
     }
 
-    /// Makes the kernel look up every name again. Where it cannot do that, names and attributes expire with their
-    /// leases.
-    fn all(&self) {
-        static LOGGED: Once = Once::new();
-        let raised = if super::features::are_off() {
-            Err(io::ErrorKind::InvalidInput.into())
-        } else {
-            raise_epoch(&self.mount.device)
-        };
-        match raised {
-            Err(error) if error.kind() == io::ErrorKind::InvalidInput => LOGGED.call_once(|| {
-                tracing::info!(
-                    "this kernel cannot forget all names at once (Linux 6.16 can); they expire with their leases"
-                );
-            }),
-            Err(error) => tracing::debug!(%error, "the kernel refuses a new epoch"),
-            Ok(()) => {}
+    /// Makes the kernel look up every name again. Where it could only drop them, they expire with their leases.
+    fn all(&mut self) {
+        if self.mount.can_expire {
+            let mut names = self.mount.fs.take_leased_names();
+            self.expire(&names);
+            let (at, earlier) = self.expired.take().unzip();
+            names.append(earlier.unwrap_or_default());
+            self.expired = Some((at.unwrap_or_else(|| Instant::now() + AGAIN), names));
         }
         self.inode(Ino::ROOT);
+    }
+
+    fn expire(&self, names: &NameLog) {
+        let mut notifications = names.iter().map(|(parent, name)| expire_name(parent, name));
+        loop {
+            let some: Vec<_> = notifications.by_ref().take(NAMES).collect();
+            if some.is_empty() {
+                return;
+            }
+            self.send(&some);
+        }
     }
 }

@@ -311,6 +311,31 @@ fn after_the_master_was_lost_nothing_old_is_shown() {
 }
 
 #[test]
+fn a_lost_master_leaves_inner_mounts_alone() {
+    let f = fixture(true);
+    let home = f.master.add_dir(ROOT, "home");
+    f.master.add_dir(home, "inner");
+    f.master.add_file(home, "listed", 1);
+    let inner = f.mount.join("home/inner");
+    assert_eq!(names(&f.mount.join("home")), ["inner", "listed"]);
+    assert!(!f.mount.join("home/new").exists());
+    fs::write(f.native.join("mine"), "").unwrap();
+    rustix::mount::mount_bind(&f.native, &inner).unwrap();
+
+    f.master.cut_watches();
+    f.master.add_file(home, "listed", 2);
+    f.master.add_file(home, "new", 2);
+    for name in ["home/listed", "home/new"] {
+        until("the change shows", || {
+            fs::metadata(f.mount.join(name)).is_ok_and(|file| file.len() == 2)
+        });
+    }
+    let is_there = inner.join("mine").exists();
+    let unmounted = rustix::mount::unmount(&inner, rustix::mount::UnmountFlags::DETACH);
+    assert!(is_there && unmounted.is_ok());
+}
+
+#[test]
 fn while_no_master_answers_known_names_and_whole_files_are_read() {
     const STALE: &str = "forebay_fuse_stale_mounts";
     let f = fixture(true);

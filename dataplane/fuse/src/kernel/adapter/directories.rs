@@ -108,6 +108,7 @@ impl Adapter {
                 ) {
                     break;
                 }
+                fs.record_lease(request.ino, &row.name, lease);
             }
             reply.value(dirents.bytes());
         });

@@ -75,11 +75,15 @@ impl Adapter {
                         (true, true) => fs.lease_name((parent, &name), attr.ino, valid),
                         (true, false) => none,
                     };
+                    fs.record_lease(parent, &name, lease);
                     reply.value(&entry(&fs, &attr, lease, valid));
                 }
                 // In a writable mount, each new file would need an invalidation.
                 None if fs.is_writable() || lease.is_zero() => reply.error(libc::ENOENT),
-                None => reply.value(&EntryOut::new(0, Stat::default(), lease, lease)),
+                None => {
+                    fs.record_lease(parent, &name, lease);
+                    reply.value(&EntryOut::new(0, Stat::default(), lease, lease));
+                }
             }
         });
     }

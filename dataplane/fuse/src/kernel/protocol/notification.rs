@@ -14,12 +14,6 @@ use zerocopy::IntoBytes as _;
 const INVAL_INODE: i32 = 2;
 const INVAL_ENTRY: i32 = 3;
 const RESEND: i32 = 7;
-const INC_EPOCH: i32 = 8;
-
-/// Makes the kernel look up every name again. `InvalidInput`: it is older than Linux 6.16.
-pub(crate) fn raise_epoch(device: &File) -> io::Result<()> {
-    write(device, 0, INC_EPOCH, &[])
-}
 
 /// Makes the kernel repeat the requests that were read and not answered.
 pub(crate) fn resend(device: &File) -> io::Result<()> {

@@ -179,7 +179,4 @@ fn notifications_are_what_the_kernel_expects() {
     check(38, "INVAL_ENTRY", &[theirs, r#""ab""#], ours);
     let ours = sent(|device| notification::resend(&device));
     check(40, "RESEND", &[], ours);
-    let ours = sent(|device| notification::raise_epoch(&device));
-    check(44, "INC_EPOCH", &[], ours);
-    checks.run();
 }
