@@ -2,7 +2,7 @@
 
 use super::{Cluster, MIB, Object, read};
 use crate::world::World;
-use std::{fs::File, os::unix::fs::FileExt as _, path::Path};
+use std::{fs::File, os::unix::fs::FileExt as _, path::Path, process::Command};
 
 const CHUNK: u64 = (64 << 10) + 37;
 const COLUMNS: u64 = 100;
@@ -90,4 +90,22 @@ fn a_scan_is_read_ahead_also_into_the_next_files() {
     let requests = cluster.world.server.stats().get;
     assert!(requests <= 8 * FILES, "{requests} requests");
     assert!(cluster.fetched() <= FILES * SIZE + FILES * SIZE / 20);
+}
+
+#[test]
+fn a_cold_file_of_a_read_only_mount_can_be_mapped_shared() {
+    let world = World::new();
+    let content = world.put("a.parquet", 1, SIZE);
+    let _local = world.local("64MiB", &[]);
+    let program = "import mmap, sys
+file = open(sys.argv[1], 'rb')
+sys.stdout.buffer.write(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)[-100:])";
+    let mut python = Command::new("python3");
+    let said = python
+        .args(["-c", program])
+        .arg(world.at("a.parquet"))
+        .output()
+        .unwrap();
+    let expected = content.bytes(SIZE - 100..SIZE).unwrap();
+    assert!(said.stdout == expected, "{said:?}");
 }

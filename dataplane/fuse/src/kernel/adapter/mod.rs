@@ -65,6 +65,7 @@ pub(crate) fn wanted_capabilities(fs: &Fs<BackingFile>) -> u64 {
         | capability::PARALLEL_DIROPS
         | capability::HAS_IOCTL_DIR
         | capability::PASSTHROUGH
+        | capability::DIRECT_IO_ALLOW_MMAP
         | capability::ALLOW_IDMAP;
     if !fs.is_writable() {
         // In a writable mount, the kernel could not keep these attributes.
@@ -80,7 +81,6 @@ pub(crate) fn wanted_capabilities(fs: &Fs<BackingFile>) -> u64 {
         | posix_locks
         // An open that empties the file says so, and its content is not needed.
         | capability::ATOMIC_O_TRUNC
-        | capability::DIRECT_IO_ALLOW_MMAP
         // Saves a request before each write.
         | capability::HANDLE_KILLPRIV_V2
         | capability::FLOCK_LOCKS
