@@ -93,7 +93,6 @@ const LOADED_FIRST: u64 = 50_000;
 const LAST_STREAMS: Duration = Duration::from_secs(2);
 
 pub struct Worker {
-    local: Arc<LocalSession>,
     address: Address,
     engine: Arc<Engine>,
     revision: Option<String>,
@@ -219,7 +218,6 @@ impl Worker {
             shutdown.spawn(scrub.run());
             ready.store(true, Ordering::Release);
             Ok(Worker {
-                local: Arc::new(LocalSession::new(engine.clone())),
                 address,
                 engine,
                 revision: config.revision,
@@ -229,9 +227,9 @@ impl Worker {
         .boxed()
     }
 
-    /// The worker for a FUSE host in the same process.
+    /// A new session for a FUSE host or a gateway in the same process. Each needs its own, to hear when its leases are recalled.
     pub fn local(&self) -> Arc<dyn LocalWorker> {
-        self.local.clone()
+        Arc::new(LocalSession::new(self.engine.clone()))
     }
 
     /// Applies changes of the configuration file that need no restart.

@@ -1,5 +1,6 @@
 //! The S3 gateway of `forebay local`, request by request. `clients/s3` has the tests with real clients.
 
+mod beside_mount;
 pub(crate) mod client;
 mod copies;
 mod headers;
