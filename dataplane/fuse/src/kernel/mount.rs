@@ -9,7 +9,7 @@ use rustix::{
 };
 use std::{
     ffi::CString,
-    fs::{self, File},
+    fs::{self, File, TryLockError},
     io::{self, IoSliceMut},
     mem::MaybeUninit,
     os::{
@@ -102,6 +102,13 @@ fn is(error: &io::Error, errno: Errno) -> bool {
 
 /// Mounts at `at`, with `fusermount3` if this process lacks the privilege. The returned device has to be served.
 pub(crate) fn mount_as_user(at: &Path, allow_other: bool, writable: bool) -> io::Result<File> {
+    // Another start may have passed the same `check`, and the kernel would stack both mounts.
+    let directory = File::open(at)?;
+    let is_contested = matches!(directory.try_lock(), Err(TryLockError::WouldBlock));
+    if is_contested || MountTable::read()?.at(at).is_some() {
+        let text = "it is busy: another process has just mounted there; use that mount, or another directory";
+        return Err(io::Error::new(io::ErrorKind::ResourceBusy, text));
+    }
     if rustix::process::geteuid().is_root() {
         match mount_at(at, allow_other, writable, None) {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}

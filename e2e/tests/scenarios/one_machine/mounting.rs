@@ -229,3 +229,34 @@ fn a_user_without_privileges_mounts_and_unmounts() {
         "{said}"
     );
 }
+
+#[test]
+fn one_of_racing_mounts_succeeds() {
+    for _ in 0..10 {
+        race_mounts(&Machine::new());
+    }
+}
+
+fn race_mounts(machine: &Machine) {
+    let starts = (0..4).map(|number| {
+        let data_dir = machine.path(&format!("cache-{number}"));
+        let mount = machine
+            .mount(&["--option=write=back", "--data-dir"])
+            .arg(data_dir);
+        std::thread::spawn(move || mount.run().unwrap())
+    });
+    let starts: Vec<_> = starts.collect();
+    let ends = starts.into_iter().map(|start| start.join().unwrap());
+    let (won, lost): (Vec<_>, Vec<_>) = ends.partition(|end| end.status.success());
+    for _ in &won {
+        machine.umount().run().unwrap();
+    }
+    assert_eq!(won.len(), 1);
+    for end in lost {
+        assert!(
+            String::from_utf8_lossy(&end.stderr).contains("is busy"),
+            "{end:?}"
+        );
+    }
+    assert!(!machine.is_mounted());
+}
