@@ -6,19 +6,25 @@
 use super::features;
 use forebay_service::mount_table::MountTable;
 use forebay_types::Ino;
-use rustix::fs::{AtFlags, CWD, Dir, Mode, OFlags, StatxFlags, open, readlinkat_raw, statx};
+use rustix::{
+    fs::{AtFlags, CWD, Dir, Mode, OFlags, StatxFlags, fstat, open, readlinkat_raw, statx},
+    io::Errno,
+};
 use serde::{Deserialize, Serialize};
 use std::{
     cell::Cell,
     fs::{self, File},
     io::Read as _,
-    iter,
+    os::fd::OwnedFd,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
 /// Access mode in the flags of a descriptor; 0: only reading.
 const ACCESS: u32 = 3;
+
+/// Of a process with many descriptors, so many are checked at the start of its table, and so many at the end.
+const CHECKED: u32 = 48;
 
 /// Too short for the number of a process to be used again.
 const REMEMBERED: Duration = Duration::from_millis(100);
@@ -72,11 +78,13 @@ pub(crate) fn stays_open(opener: u32, thread: u32, file: &ClosedFile) -> bool {
 /// Whether a process has a descriptor to write to a file.
 fn writes(process: u32, file: &ClosedFile) -> bool {
     let flags = OFlags::DIRECTORY | OFlags::CLOEXEC;
-    let Ok(links) = open(format!("/proc/{process}/fd"), flags, Mode::empty()).and_then(Dir::new)
-    else {
+    let Ok(links) = open(format!("/proc/{process}/fd"), flags, Mode::empty()) else {
         return false;
     };
-    descriptors_of_files(links).any(|number| {
+    let mut files = candidates(&links)
+        .into_iter()
+        .filter(|number| is_file(&links, *number));
+    files.any(|number| {
         let Some(text) = read_start(format!("/proc/{process}/fdinfo/{number}")) else {
             return false;
         };
@@ -106,24 +114,32 @@ fn inode_of(process: u32, descriptor: u32) -> Option<Ino> {
     found.ok().map(|file| Ino(file.stx_ino))
 }
 
-/// The descriptors in `/proc/PID/fd` other than those of terminals, sockets, pipes and the like. To read
-/// a link takes a quarter of the time for `fdinfo`.
-fn descriptors_of_files(mut links: Dir) -> impl Iterator<Item = u32> {
-    iter::from_fn(move || {
-        loop {
-            let entry = links.read()?.ok()?;
-            let mut start = [0; 10];
-            let read = readlinkat_raw(links.fd().ok()?, entry.file_name(), &mut start);
-            let is_file =
-                start[0] == b'/' && start != *b"/dev/null\0" && !start.starts_with(b"/dev/pts/");
-            // A path may be too long for a link.
-            if (read.is_err() || is_file)
-                && let Ok(number) = entry.file_name().to_string_lossy().parse()
-            {
-                return Some(number);
-            }
-        }
-    })
+/// The descriptors in `/proc/PID/fd` that are checked for a duplicate. Of a large table, those are the numbers that
+/// duplicates get: a low one that the program chooses, or the lowest free one. If it is elsewhere, the file is stored
+/// once more than needed.
+fn candidates(links: &OwnedFd) -> Vec<u32> {
+    // The size is the number of descriptors, and 0 before Linux 6.2.
+    let count = fstat(links).map_or(0, |stat| stat.st_size as u32);
+    if count > 2 * CHECKED {
+        let last = count - CHECKED / 2..count + CHECKED / 2;
+        return (0..CHECKED).chain(last).collect();
+    }
+    let entries = Dir::read_from(links).into_iter().flatten();
+    let entries = entries.map_while(Result::ok);
+    entries
+        .filter_map(|entry| entry.file_name().to_str().ok()?.parse().ok())
+        .collect()
+}
+
+/// Whether a descriptor is other than one of a terminal, a socket, a pipe or the like. To read a link takes a quarter of the
+/// time for `fdinfo`.
+fn is_file(links: &OwnedFd, number: u32) -> bool {
+    let mut start = [0; 10];
+    match readlinkat_raw(links, number.to_string(), &mut start) {
+        Ok(_) => start[0] == b'/' && start != *b"/dev/null\0" && !start.starts_with(b"/dev/pts/"),
+        // A path may be too long for a link.
+        Err(errno) => errno != Errno::NOENT,
+    }
 }
 
 /// Whether a mount of a process shows the file system at `mount_point`. `None`: that mount is detached.
@@ -155,7 +171,10 @@ pub(super) fn field(text: &str, name: &str, radix: u32) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::{fs::File, os::unix::fs::MetadataExt};
+    use std::{
+        fs::File,
+        os::{fd::AsRawFd as _, unix::fs::MetadataExt},
+    };
 
     #[test]
     fn each_thread_has_its_own_process() {
@@ -164,6 +183,16 @@ mod tests {
         let thread = link.file_name().unwrap().to_str().unwrap().parse().unwrap();
         let found = [thread, thread, own, parent, thread, u32::MAX, 0].map(process_of);
         assert_eq!(found, [own, own, own, parent, own, 0, 0]);
+    }
+
+    #[test]
+    fn few_of_many_descriptors_are_checked_and_a_new_duplicate_is_among_them() {
+        let many: Vec<_> = (0..500).map(|_| File::open("/").unwrap()).collect();
+        let duplicate = many[499].try_clone().unwrap();
+        let links = OwnedFd::from(File::open("/proc/self/fd").unwrap());
+        let checked = candidates(&links);
+        assert!(checked.contains(&1) && checked.contains(&(duplicate.as_raw_fd() as u32)));
+        assert!(checked.len() <= 2 * CHECKED as usize || fstat(&links).unwrap().st_size == 0);
     }
 
     #[test]
