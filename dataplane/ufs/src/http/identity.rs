@@ -105,6 +105,11 @@ impl HttpSend for IdentityServices {
             }
             body.extend_from_slice(&chunk);
         }
+        // AWS STS says that this passes, and `reqsign` takes it for a refusal.
+        if String::from_utf8_lossy(&body).contains("<Code>IDPCommunicationError</Code>") {
+            let text = "the identity service cannot reach the issuer of the token";
+            return Err(Error::unexpected(text).set_retryable(true));
+        }
         let mut answer = Response::new(lifetime::bound(&body));
         *answer.status_mut() = status;
         *answer.headers_mut() = response.headers().clone();

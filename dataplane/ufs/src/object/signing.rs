@@ -37,11 +37,13 @@ pub(crate) async fn sign<K: SigningCredential>(
     parts.method = request.method.clone();
     parts.headers = request.headers.clone();
     parts.uri = url;
-    let text = || format!("no credentials: {remedy}");
     match timeout(WAIT, signer.sign(&mut parts, None)).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => return Err(no_credentials(text(), error)),
-        Err(late) => return Err(Error::caused(Code::PermissionDenied, text(), late)),
+        Ok(Err(error)) => return Err(no_credentials(format!("no credentials: {remedy}"), error)),
+        Err(late) => {
+            let text = "cannot get credentials: the identity service does not respond";
+            return Err(Error::caused(Code::Unavailable, text, late));
+        }
     }
     request.headers = parts.headers;
     // Signatures of Azure can be part of the query.
@@ -51,4 +53,35 @@ pub(crate) async fn sign<K: SigningCredential>(
         .unwrap_or_default()
         .clone_into(&mut request.query);
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::http::endpoint;
+    use reqsign_azure_storage::{Credential, RequestSigner};
+    use reqsign_core::{Context, ProvideCredential};
+
+    #[derive(Debug)]
+    struct Silent;
+
+    impl ProvideCredential for Silent {
+        type Credential = Credential;
+
+        async fn provide_credential(
+            &self,
+            _: &Context,
+        ) -> reqsign_core::Result<Option<Credential>> {
+            std::future::pending().await
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_identity_service_denies_nothing() {
+        let signer = Signer::new(Context::new(), Silent, RequestSigner::new());
+        let endpoint = endpoint::parse("http://127.0.0.1").unwrap();
+        let mut request = Draft::object(http::Method::PUT, &endpoint, b"key");
+        let failed = sign(&signer, &endpoint, &mut request, "").await;
+        assert_eq!(failed.unwrap_err().code, Code::Unavailable);
+    }
 }

@@ -150,11 +150,21 @@ struct Service {
     exchanges: AtomicU32,
     /// Lifetime of what it issues, in seconds.
     lifetime: u64,
+    /// Status and body of its answer to the first exchange.
+    outage: (u16, &'static str),
 }
 
 impl Service {
     /// Serves until the runtime of the test ends.
     async fn start(cloud: &'static Cloud, lifetime: u64) -> Arc<Service> {
+        Service::with_outage(cloud, lifetime, (503, "")).await
+    }
+
+    async fn with_outage(
+        cloud: &'static Cloud,
+        lifetime: u64,
+        outage: (u16, &'static str),
+    ) -> Arc<Service> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let service = Arc::new(Service {
@@ -162,6 +172,7 @@ impl Service {
             port,
             exchanges: AtomicU32::new(0),
             lifetime,
+            outage,
         });
         let serving = service.clone();
         tokio::spawn(async move {
@@ -205,8 +216,7 @@ impl Service {
                 String::new(),
             )
         } else if self.exchanges.fetch_add(1, SeqCst) == 0 {
-            // The first exchange meets an outage.
-            (503, String::new())
+            (self.outage.0, self.outage.1.to_owned())
         } else if is_valid {
             (
                 200,
@@ -281,6 +291,14 @@ async fn credentials_are_reused_until_they_are_about_to_expire() {
             store.stat(b"file").await.unwrap();
         }
     }
+}
+
+#[tokio::test]
+async fn a_token_service_that_cannot_reach_the_issuer_is_asked_again() {
+    let body = "<ErrorResponse><Error><Code>IDPCommunicationError</Code><Message>Try again.</Message></Error></ErrorResponse>";
+    let service = Service::with_outage(&CLOUDS[0], 3600, (400, body)).await;
+    let store = service.store("trusted", "127.0.0.0/8");
+    store.stat(b"file").await.unwrap();
 }
 
 #[tokio::test]
