@@ -13,6 +13,7 @@ mod dialer;
 pub mod frames;
 mod guard;
 mod identity;
+mod loopback;
 mod per_address;
 mod read_buffer;
 mod server;

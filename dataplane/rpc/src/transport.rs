@@ -3,6 +3,7 @@
 use crate::{
     connection::{Connection, Peer, Refusal, refused},
     identity::{Identity, Refused, Shown, principal},
+    loopback,
     per_address::PerAddress,
     read_buffer::ReadBuffer,
 };
@@ -32,7 +33,7 @@ const HANDSHAKE: Duration = Duration::from_secs(5);
 /// who may use them.
 #[derive(Clone, Debug, Default)]
 pub enum Transport {
-    /// In clear text, to be used only within this machine: what serves on another address is refused.
+    /// In clear text, and only for root and the user of this process: serving on another address than loopback is refused.
     #[default]
     Local,
     /// In clear text.
@@ -129,6 +130,9 @@ impl Transport {
         admission: Admission,
     ) -> io::Result<Connection> {
         stream.set_nodelay(true)?;
+        if matches!(self, Transport::Local) {
+            loopback::require_own_user(&stream)?;
+        }
         let Transport::Tls(identity) = self else {
             return Ok(Connection::tcp(stream));
         };

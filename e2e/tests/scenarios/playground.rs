@@ -170,3 +170,24 @@ fn a_mount_without_a_local_worker_streams_from_the_homes() {
     assert_same(&mount.join("big"), &big);
     assert_eq!((world.server.stats() - before).get, 0, "the home has it");
 }
+
+#[test]
+fn another_user_cannot_connect() {
+    let world = World::new();
+    let playground = start(&world);
+    for member in playground.role("master").chain(playground.role("worker")) {
+        let address = member.address.clone().unwrap();
+        let is_greeted = move |uid| {
+            rustix::thread::set_thread_uid(rustix::process::Uid::from_raw(uid)).unwrap();
+            let mut stream = TcpStream::connect(address).unwrap();
+            // A server of HTTP/2 answers this with its settings.
+            let _ = stream.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+            stream.read_exact(&mut [0]).is_ok()
+        };
+        let greeted = [0, 65534].map(|uid| {
+            let is_greeted = is_greeted.clone();
+            thread::spawn(move || is_greeted(uid)).join().unwrap()
+        });
+        assert_eq!(greeted, [true, false], "{}", member.role);
+    }
+}
