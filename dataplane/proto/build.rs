@@ -43,7 +43,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .skip_debug([".forebay.v1.GatewayAccess.Key"])
         // Every call and answer is moved several times, and would be as large as these.
         .boxed(".forebay.v1.Call.what.operation")
-        .boxed(".forebay.v1.OpenFileRequest.lease")
+        .boxed(".forebay.v1.Call.what.open_file")
         .boxed(".forebay.v1.Answer.what.applied")
         .boxed(".forebay.v1.Answer.what.open_file")
         .boxed(".forebay.v1.Answer.what.resolve")

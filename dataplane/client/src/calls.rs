@@ -95,7 +95,7 @@ macro_rules! queries {
     ($($(#[$doc:meta])* $name:ident, $what:ident: $request:ty => $answer:ty $(, $unbox:tt)?;)*) => {
         $($(#[$doc])*
         pub async fn $name(&self, request: $request) -> Result<$answer, Status> {
-            match self.call(CallKind::$what(request)).await? {
+            match self.call(CallKind::$what(request.into())).await? {
                 AnswerKind::$what(answer) => Ok($($unbox)? answer),
                 _ => Err(garbled()),
             }

@@ -49,6 +49,7 @@ pub(crate) fn from(Error { code, message }: Error) -> S3Error {
                 message,
             );
         }
+        Code::Unseen => (S3ErrorCode::OperationAborted, ""),
         Code::Busy | Code::Renaming => (S3ErrorCode::SlowDown, ""),
         Code::NotLeader
         | Code::Timeout

@@ -24,6 +24,7 @@ pub mod paths;
 pub mod pipeline;
 pub mod ports;
 pub mod reserved;
+pub mod seen;
 mod single_flight;
 pub mod start;
 pub mod stores;

@@ -33,6 +33,7 @@ pub fn status(code: Code, message: impl Into<String>) -> Status {
         | Code::CrossMount
         | Code::Renaming
         | Code::UpgradePending
+        | Code::Unseen
         | Code::Cancelled
         | Code::TooManyLinks => tonic::Code::FailedPrecondition,
     };

@@ -86,6 +86,8 @@ codes! {
     NameTooLong = 25,
     /// Somebody has cancelled the job.
     Cancelled = 26,
+    /// The change would destroy a newer version of a file than the caller has read.
+    Unseen = 27,
 }
 
 impl Code {
@@ -100,27 +102,27 @@ impl Code {
     /// The Linux errno (x86-64 and arm64 numbers).
     pub fn errno(self) -> i32 {
         match self {
-            Code::NotFound => 2,                            // ENOENT
-            Code::AlreadyExists => 17,                      // EEXIST
-            Code::NotEmpty => 39,                           // ENOTEMPTY
-            Code::NotDirectory => 20,                       // ENOTDIR
-            Code::IsDirectory => 21,                        // EISDIR
-            Code::PermissionDenied => 13,                   // EACCES
-            Code::ReadOnly => 30,                           // EROFS
-            Code::NoSpace => 28,                            // ENOSPC
-            Code::QuotaExceeded => 122,                     // EDQUOT
-            Code::Stale => 116,                             // ESTALE
-            Code::Busy | Code::Renaming => 16,              // EBUSY
-            Code::Timeout | Code::Unconfirmed => 110,       // ETIMEDOUT
-            Code::NotLeader | Code::Unavailable => 11,      // EAGAIN
-            Code::Unsupported | Code::UpgradePending => 95, // EOPNOTSUPP
-            Code::InvalidArgument => 22,                    // EINVAL
-            Code::Corrupt | Code::Internal => 5,            // EIO
-            Code::CrossMount => 18,                         // EXDEV
-            Code::TooManyLinks => 31,                       // EMLINK
-            Code::TooLarge => 27,                           // EFBIG
-            Code::NameTooLong => 36,                        // ENAMETOOLONG
-            Code::Cancelled => 125,                         // ECANCELED
+            Code::NotFound => 2,                              // ENOENT
+            Code::AlreadyExists => 17,                        // EEXIST
+            Code::NotEmpty => 39,                             // ENOTEMPTY
+            Code::NotDirectory => 20,                         // ENOTDIR
+            Code::IsDirectory => 21,                          // EISDIR
+            Code::PermissionDenied => 13,                     // EACCES
+            Code::ReadOnly => 30,                             // EROFS
+            Code::NoSpace => 28,                              // ENOSPC
+            Code::QuotaExceeded => 122,                       // EDQUOT
+            Code::Stale => 116,                               // ESTALE
+            Code::Busy | Code::Renaming | Code::Unseen => 16, // EBUSY
+            Code::Timeout | Code::Unconfirmed => 110,         // ETIMEDOUT
+            Code::NotLeader | Code::Unavailable => 11,        // EAGAIN
+            Code::Unsupported | Code::UpgradePending => 95,   // EOPNOTSUPP
+            Code::InvalidArgument => 22,                      // EINVAL
+            Code::Corrupt | Code::Internal => 5,              // EIO
+            Code::CrossMount => 18,                           // EXDEV
+            Code::TooManyLinks => 31,                         // EMLINK
+            Code::TooLarge => 27,                             // EFBIG
+            Code::NameTooLong => 36,                          // ENAMETOOLONG
+            Code::Cancelled => 125,                           // ECANCELED
         }
     }
 }

@@ -26,6 +26,7 @@ mod inodes;
 mod locate;
 pub mod namespace;
 mod outage;
+mod served;
 mod throttling;
 mod vfs;
 pub mod volume;
@@ -36,6 +37,7 @@ pub use handle::{ReadHandle, Source};
 pub use homes::FileHomes;
 pub use locate::Located;
 pub use namespace::{Invalidation, Leased, Listed, Listing, Namespace, Resolved, Usage};
+pub use served::Served;
 pub use vfs::{NodeWorker, Vfs};
 pub use volume::{
     Entry, LockRequest, Locked, NewFile, Reader, Space, Start, Target, Volume, Writer,

@@ -50,6 +50,7 @@ mod streaming;
 mod tables;
 mod training;
 mod trees;
+mod unseen;
 mod world;
 mod write_back;
 mod write_disk;

@@ -11,6 +11,7 @@ use super::{
 use crate::inodes::Backing;
 use forebay_proto::v1::ExchangeRow;
 use forebay_types::{Code, Ino};
+use forebay_vfs::Served;
 
 /// Renames that make an exchange.
 const RENAMES: usize = 3;
@@ -116,6 +117,7 @@ impl<B: Backing> Fs<B> {
                 to,
                 true,
                 exchange.request.step(step, begun == Some(step)),
+                Served::ANYBODY,
             )
             .await
         };

@@ -23,7 +23,9 @@ use crate::{
 };
 use forebay_client::{LocalWorker, LockSession, disk::Disk, sharing};
 use forebay_types::{Attr, Code, FileKind, Ino, Name, Special};
-use forebay_vfs::{Entry, Leased, Listing, Namespace, Place, Space, Target, Usage, Vfs, Volume};
+use forebay_vfs::{
+    Entry, Leased, Listing, Namespace, Place, Served, Space, Target, Usage, Vfs, Volume,
+};
 use futures::FutureExt as _;
 use parking_lot::{Mutex, RwLock};
 use quick_cache::sync::Cache;
@@ -66,6 +68,7 @@ pub(super) struct Writing {
     pub(super) lock_owners: Mutex<HashMap<u64, Vec<u64>>>,
     /// By node, the name and the serial number with which the kernel has looked it up last.
     pub(super) lookups: Cache<Ino, (Place, Ino)>,
+    pub(super) served: Served,
     leased: Mutex<LeasedNames>,
     serials: Serials,
 }
@@ -154,6 +157,7 @@ impl<B: Backing> Fs<B> {
             flocks,
             lock_owners: Mutex::default(),
             lookups: Cache::new(LOOKUPS),
+            served: Served::default(),
             leased: Mutex::new(LeasedNames::new(Instant::now(), with.is_inherited)),
             serials: Serials::default(),
         };

@@ -81,7 +81,7 @@ impl<B: Backing> Fs<B> {
         if self.drafts.done(request).is_some() {
             keep_cache = false;
         } else if flags.intersects(OFlags::ACCMODE) {
-            let edited = self.edit(node, flags).await;
+            let edited = self.edit(node, flags, access.thread).await;
             if edited
                 .as_ref()
                 .is_err_and(|it| it.errno == Code::Stale.errno())
@@ -98,11 +98,16 @@ impl<B: Backing> Fs<B> {
         } else if !is_mutable(node) || !self.drafts.open(node, None, request).await {
             return Ok(None);
         }
+        if flags & OFlags::ACCMODE != OFlags::WRONLY
+            && let Some(ino) = self.drafts.nodes.ino(node)
+        {
+            self.note_read(node, access.thread, ino);
+        }
         Ok(Some(Opened { keep_cache }))
     }
 
     /// A writer of a node. Also returns whether it continues with the version that the node has shown so far.
-    async fn edit(&self, node: Ino, flags: OFlags) -> Result<(Writer, bool)> {
+    async fn edit(&self, node: Ino, flags: OFlags, thread: u32) -> Result<(Writer, bool)> {
         if !is_mutable(node) {
             // The kernel looks the name up again, and gets a node that it may write to.
             self.drafts.nodes.claim(master_ino(node));
@@ -110,7 +115,7 @@ impl<B: Backing> Fs<B> {
         }
         let start = self.start_of(node, flags).await;
         // The kernel would append where the old version ends.
-        self.edit_from(node, start, !flags.contains(OFlags::APPEND))
+        self.edit_from(node, start, !flags.contains(OFlags::APPEND), thread)
             .await
     }
 
@@ -120,6 +125,7 @@ impl<B: Backing> Fs<B> {
         node: Ino,
         start: Start,
         may_move_on: bool,
+        thread: u32,
     ) -> Result<(Writer, bool)> {
         let nodes = &self.drafts.nodes;
         let shown = nodes.ino(node);
@@ -129,7 +135,9 @@ impl<B: Backing> Fs<B> {
             self.was_looked_up(node, record) && (Some(ino) == shown || may_move_on)
         };
         let find = || nodes.ino(node);
-        let writer = self.volume().edit(id(node), find, start, is_meant).await?;
+        let edit = |seen| self.volume().edit(id(node), find, start, seen, is_meant);
+        let emptied = self.looked_up(node).filter(|_| start == Start::Empty);
+        let writer = self.sparing(emptied.as_ref(), thread, edit).await?;
         if self.inodes().is_open(node) {
             self.drafts.attach(node);
         }
@@ -285,9 +293,19 @@ impl<B: Backing> Fs<B> {
     }
 
     /// Sets the size of a file. `by_path`: the program has no descriptor, so no `close` follows.
-    pub(crate) async fn resize(&self, node: Ino, size: u64, by_path: bool) -> Result<()> {
+    pub(crate) async fn resize(
+        &self,
+        node: Ino,
+        size: u64,
+        by_path: bool,
+        thread: u32,
+    ) -> Result<()> {
         if !by_path {
-            return Ok(self.writer(node)?.resize(size).await?);
+            let writer = self.writer(node)?;
+            return match size {
+                0 => self.empty(node, &writer, thread).await,
+                _ => Ok(writer.resize(size).await?),
+            };
         }
         // Opens, truncates and closes the file, even if it counts as open: the kernel releases it after `close` has returned.
         let empties = if size == 0 {
@@ -295,7 +313,7 @@ impl<B: Backing> Fs<B> {
         } else {
             OFlags::empty()
         };
-        let (writer, _) = self.edit(node, OFlags::WRONLY | empties).await?;
+        let (writer, _) = self.edit(node, OFlags::WRONLY | empties, thread).await?;
         let resized = async {
             writer.resize(size).await?;
             let saved = writer.save().await;

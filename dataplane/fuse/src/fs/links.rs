@@ -82,7 +82,7 @@ pub(super) async fn remove_other(
     if let Ok(other) = stored_as(name, !is_link)
         && volume.lookup(*dir, &other).await?.value.is_some()
     {
-        volume.remove((*dir, other)).await?;
+        volume.remove((*dir, other), None).await?;
     }
     Ok(())
 }

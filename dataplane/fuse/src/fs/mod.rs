@@ -26,6 +26,7 @@ mod parting;
 mod reading;
 mod request;
 mod second_open;
+mod seen;
 mod serial;
 pub(crate) mod usage;
 

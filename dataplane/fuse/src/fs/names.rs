@@ -10,7 +10,7 @@ use super::{
 };
 use crate::inodes::{Backing, is_link, master_ino};
 use forebay_types::{Access, Attr, Code, Ino, Special};
-use forebay_vfs::{Data, NewFile, Place, Target};
+use forebay_vfs::{Data, NewFile, Place, Served, Target};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use std::sync::Once;
 
@@ -162,10 +162,11 @@ impl<B: Backing> Fs<B> {
     }
 
     /// Removes a file. Programs that have it open keep it.
-    pub async fn unlink(&self, parent: Ino, name: &[u8]) -> Result<()> {
+    pub async fn unlink(&self, parent: Ino, name: &[u8], thread: u32) -> Result<()> {
         let (place, _) = links::resolve(self.volume(), self.place(parent, name).await?).await?;
         self.keep_for_readers(&place).await?;
-        Ok(self.volume().remove(place).await?)
+        let remove = |seen| self.volume().remove(place.clone(), seen);
+        self.sparing(Some(&place), thread, remove).await
     }
 
     /// Gives a file that is about to lose its name a draft, if programs only read it. That keeps its attributes, for which
@@ -215,7 +216,7 @@ impl<B: Backing> Fs<B> {
             let (dir, checked) = self.place(parent, name).await?;
             removals.push(
                 async move {
-                    let removed = self.unlink(parent, name).await;
+                    let removed = self.unlink(parent, name, Served::ANYBODY).await;
                     self.namespace().report_change(dir, checked);
                     removed.or_else(|failure| {
                         if [libc::ENOENT, libc::EISDIR].contains(&failure.errno) {
@@ -248,6 +249,7 @@ impl<B: Backing> Fs<B> {
         to: Entry<'_>,
         no_replace: bool,
         request: RequestId,
+        thread: u32,
     ) -> Result<()> {
         self.move_lease(from, to);
         let (from, to) = (
@@ -255,13 +257,15 @@ impl<B: Backing> Fs<B> {
             self.place(to.0, to.1).await?,
         );
         if !request.is_repeated() {
-            return self.move_name(&from, &to, no_replace, request).await;
+            return self
+                .move_name(&from, &to, no_replace, request, thread)
+                .await;
         }
         if self.finish_rename(&from, &to, request).await? {
             return Ok(());
         }
         // The target may be what the first attempt has left. The kernel has checked it before that.
-        let moved = self.move_name(&from, &to, false, request).await;
+        let moved = self.move_name(&from, &to, false, request, thread).await;
         let is_gone = |failure: &Failure| failure.errno == Code::NotFound.errno();
         // The first attempt may have been under way at the masters.
         if moved.as_ref().is_err_and(is_gone) && self.finish_rename(&from, &to, request).await? {
@@ -276,6 +280,7 @@ impl<B: Backing> Fs<B> {
         to: &Place,
         no_replace: bool,
         request: RequestId,
+        thread: u32,
     ) -> Result<()> {
         let volume = self.volume();
         let (from, is_link) = links::resolve(volume, from.clone()).await?;
@@ -286,7 +291,8 @@ impl<B: Backing> Fs<B> {
         if !no_replace {
             self.keep_for_readers(&stored).await?;
         }
-        volume.rename(&from, &stored, no_replace).await?;
+        let rename = |seen| volume.rename(&from, &stored, no_replace, seen);
+        self.sparing(Some(&stored), thread, rename).await?;
         links::remove_other(volume, to, is_link).await
     }
 

@@ -127,7 +127,7 @@ impl<B: Backing> Fs<B> {
                 Start::Empty => Start::Unfetched,
                 start => start,
             };
-            match self.edit_from(node, start, false).await {
+            match self.edit_from(node, start, false, thread).await {
                 Ok((writer, _)) => {
                     let opened = Some((name.to_vec(), writer));
                     close(self.second_opens.note(thread, flags, opened)).await;

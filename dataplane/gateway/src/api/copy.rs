@@ -12,7 +12,7 @@ use crate::{error, front::Exchange};
 use forebay_client::{commit::Uploads, object::SAME_OBJECT};
 use forebay_proto::v1::{ComparedKey, KeyEntry};
 use forebay_types::{Code, object::ENCRYPTION};
-use forebay_vfs::volume::objects::Kept;
+use forebay_vfs::{Served, volume::objects::Kept};
 use s3s::{
     S3ErrorCode, S3Request, S3Response, S3Result,
     dto::{self, CopySource, ETag},
@@ -112,7 +112,7 @@ impl Api {
 
     /// Refuses a copy whose client may have taken its headers from an answer that lacked them.
     fn require_described(&self, path: &str) -> S3Result<()> {
-        if self.served.swap_provisional(path, false) {
+        if self.reads.swap_provisional(path, false) {
             return Err(s3_error!(
                 PreconditionFailed,
                 "the headers of the source were not known when it was last read: start the copy again"
@@ -149,7 +149,7 @@ impl Api {
             ..
         } = self
             .objects
-            .compare(&place.path)
+            .compare(&place.path, None)
             .await
             .map_err(error::from)?;
         Ok(Original {
@@ -211,6 +211,9 @@ pub(super) async fn object(
             let empty = api.start_object(&place, entry.size, new).await?;
             break api.finish_object(&place, empty).await?;
         }
+        if path != place.path {
+            api.require_seen(&place.path).await?;
+        }
         match api
             .objects
             .copy((&path, &entry), &place.path, new.clone(), kept)
@@ -223,7 +226,7 @@ pub(super) async fn object(
                     .await);
             }
             Ok(copied) => {
-                api.served.forget(&path);
+                api.reads.served.forget(&path, Served::ANYBODY);
                 break copied;
             }
         }
@@ -285,7 +288,7 @@ pub(super) async fn part(
         Err(error) if error.code == Code::Unconfirmed => return Err(changed()),
         copied => copied.map_err(error::of_upload)?,
     };
-    api.served.forget(&path);
+    api.reads.served.forget(&path, Served::ANYBODY);
     let output = dto::UploadPartCopyOutput {
         copy_part_result: Some(dto::CopyPartResult {
             e_tag: Some(ETag::Strong(stored.etag)),

@@ -9,7 +9,6 @@ use crate::{
     error,
     front::Exchange,
 };
-use forebay_types::Code;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, dto, s3_error};
 
@@ -34,32 +33,11 @@ async fn delete(
     if place.is_top() {
         return Ok(());
     }
-    require_seen(api, &place.path).await?;
+    api.require_seen(&place.path).await?;
     api.objects
         .remove(&place.path, &place.window.path)
         .await
         .map_err(error::from)
-}
-
-/// Refuses once to delete an object of which a client has just got an outdated version.
-async fn require_seen(api: &Api, path: &str) -> S3Result<()> {
-    let Some(read) = api.served.last(path) else {
-        return Ok(());
-    };
-    let was_outdated = match api.objects.compare(path).await {
-        Err(error) if matches!(error.code, Code::NotFound | Code::Unsupported) => false,
-        present => api
-            .served
-            .was_outdated(read, &present.map_err(error::from)?),
-    };
-    api.served.forget(path);
-    if was_outdated {
-        return Err(s3_error!(
-            OperationAborted,
-            "the under store had a newer version when this object was last read: read it again, or repeat the request to delete that"
-        ));
-    }
-    Ok(())
 }
 
 fn conditional() -> s3s::S3Error {

@@ -11,7 +11,10 @@ use super::{
 use crate::{error, front::Exchange};
 use forebay_client::Error;
 use forebay_types::Code;
-use forebay_vfs::volume::objects::{Description, Object};
+use forebay_vfs::{
+    Served,
+    volume::objects::{Description, Object},
+};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, future::try_join, stream};
 use http::{StatusCode, header::CONTENT_RANGE};
 use parking_lot::Mutex;
@@ -106,9 +109,11 @@ impl Api {
                     let found = found.map_err(error::from)??;
                     if bucket.is_writable() {
                         if read.has_body {
-                            self.served.note(&path, &found.object.etag);
+                            self.reads
+                                .served
+                                .note(&path, Served::ANYBODY, found.object.attr.ino);
                         } else {
-                            self.served
+                            self.reads
                                 .swap_provisional(&path, found.description.is_provisional);
                         }
                     }

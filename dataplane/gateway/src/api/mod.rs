@@ -12,13 +12,13 @@ mod list;
 mod multipart;
 mod pieces;
 mod put;
-mod served;
+mod seen;
 mod tags;
 mod target;
 
 use forebay_vfs::volume::objects::Objects;
 use s3s::{S3, S3Request, S3Response, S3Result, dto};
-use served::Served;
+use seen::Reads;
 use std::{
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
@@ -29,14 +29,14 @@ type Answer<T> = S3Result<S3Response<T>>;
 #[derive(Clone)]
 pub(crate) struct Api {
     objects: Objects,
-    served: Arc<Served>,
+    reads: Arc<Reads>,
 }
 
 impl Api {
     pub(crate) fn new(objects: Objects) -> Api {
         Api {
             objects,
-            served: Arc::default(),
+            reads: Arc::default(),
         }
     }
 }

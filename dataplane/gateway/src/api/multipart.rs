@@ -7,7 +7,7 @@ use super::{
     timestamp,
 };
 use crate::{error, front::Exchange};
-use forebay_proto::v1::UploadedPart;
+use forebay_proto::v1::{KeyCondition, UploadedPart};
 use forebay_types::Code;
 use s3s::{
     S3Request, S3Response, S3Result,
@@ -108,6 +108,9 @@ pub(super) async fn complete(
                 Code::NotFound | Code::Unsupported | Code::PermissionDenied
             ) => {}
         Err(error) => return Err(error::from(error)),
+    }
+    if condition == KeyCondition::default() {
+        api.require_seen(&place.path).await?;
     }
     let made = api
         .objects

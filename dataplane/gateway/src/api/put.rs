@@ -3,7 +3,7 @@
 use super::{Answer, Api, checksum::Checksums, conditions, headers};
 use crate::{access::bucket::Place, error, front::Exchange};
 use forebay_client::object::EMPTY_ETAG;
-use forebay_proto::v1::KeyEntry;
+use forebay_proto::v1::{KeyCondition, KeyEntry};
 use forebay_types::Code;
 use forebay_vfs::volume::objects::{NewObject, ObjectDraft};
 use futures::TryStreamExt as _;
@@ -129,7 +129,9 @@ impl Api {
             return Ok(None);
         }
         require_file(place)?;
-
+        if new.condition == KeyCondition::default() {
+            self.require_seen(&place.path).await?;
+        }
         let draft = self.objects.put(&place.path, size, new).await;
         draft.map(Some).map_err(|error| match error.code {
             Code::Stale => super::target::no_such_key(),

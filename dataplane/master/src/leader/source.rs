@@ -54,9 +54,7 @@ impl Source {
 
     /// Grants the write lease that comes with the key of a file, if one is asked for.
     pub(crate) fn grant(&self, asked: &OpenFileRequest) -> Result<()> {
-        let (Source::Leader(term), Some(request), ino) =
-            (self, asked.lease.as_deref().copied(), Ino(asked.ino))
-        else {
+        let (Source::Leader(term), Some(request), ino) = (self, asked.lease, Ino(asked.ino)) else {
             return Ok(());
         };
         let dir = if asked.write {

@@ -156,6 +156,7 @@ impl Calls {
                 since: operation.since,
                 holder: operation.holder,
                 extends: (operation.extends != 0).then_some(Ino(operation.extends)),
+                seen: operation.seen,
             };
             let with_directory = operation.with_directory;
             match operation_from_wire(operation) {

@@ -144,11 +144,12 @@ impl Keys for KeyService {
         ))
     }
 
-    async fn compare(&self, request: Request<v1::KeyPath>) -> Answer<v1::ComparedKey> {
+    async fn compare(&self, request: Request<v1::CompareKeyRequest>) -> Answer<v1::ComparedKey> {
         self.metrics.call("CompareKey");
-        let (node, path) = (node_of(&request), request.into_inner().path);
+        let node = node_of(&request);
+        let v1::CompareKeyRequest { path, seen } = request.into_inner();
         let term = self.admit(node, Need::Read, &path, false).await?;
-        Ok(Response::new(term.keys.compare(&path).await?))
+        Ok(Response::new(term.keys.compare(&path, seen).await?))
     }
 
     async fn copy(&self, request: Request<v1::CopyKeyRequest>) -> Answer<v1::KeyEntry> {

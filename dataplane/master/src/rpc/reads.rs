@@ -4,6 +4,7 @@ use super::millis;
 use forebay_meta::DirEntry;
 use forebay_namespace::{
     error::{Error, Result},
+    seen::require_seen,
     tree::{Namespace, Resolved, SmallDir},
 };
 use forebay_proto::v1::{self, answer::What as Response, call::What as Request};
@@ -29,7 +30,9 @@ pub(super) fn at_once(namespace: &Namespace, what: &Request) -> Result<Option<Re
         Request::OpenFile(asked) => {
             let ino = Ino(asked.ino);
             let file = if asked.write {
-                namespace.file_to_write(ino)?
+                let file = namespace.file_to_write(ino)?;
+                require_seen(namespace.meta(), &file, asked.seen)?;
+                file
             } else if asked.new_name.is_empty() {
                 namespace.file(ino, asked.open)?
             } else {

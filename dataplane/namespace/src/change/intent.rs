@@ -4,7 +4,7 @@ use super::claim::Claim;
 use crate::error::{Error, Result};
 use bytes::Bytes;
 use forebay_meta::Reply;
-use forebay_proto::v1::LocalPut;
+use forebay_proto::v1::{LocalPut, Seen};
 use forebay_types::{
     Attr, Code, FileRef, Fingerprint, Ino, MountId, Name, Op, RequestId, Side,
     object::{Headers, Packed, Receipt},
@@ -28,6 +28,8 @@ pub struct Origin {
     pub holder: u64,
     /// Of the publication of a live file: an inode with whose content it starts.
     pub extends: Option<Ino>,
+    /// What it has read under the name that the operation takes from a file.
+    pub seen: Option<Seen>,
 }
 
 /// A change for [`WriteThrough::submit`](super::WriteThrough::submit).

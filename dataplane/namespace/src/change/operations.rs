@@ -8,10 +8,12 @@ use super::{
 use crate::{
     error::{Error, Result},
     paths::prefix_in,
+    seen::require_seen,
     stores::check_key,
     sync::renames::Renaming,
 };
 use forebay_meta::{Moved, ObjectCopy, Reply, StoreRename};
+use forebay_proto::v1::Seen;
 use forebay_types::{Access, Attr, Code, FileKind, Ino, Name, Op};
 use forebay_ufs::{Copied, MAX_RENAMED};
 use std::sync::Arc;
@@ -33,7 +35,7 @@ pub(super) enum Change {
 
 impl WriteThrough {
     /// `None`: the tree refuses the operation, so the store was not asked.
-    pub(super) async fn change_store(&self, op: &Op) -> Result<Option<Change>> {
+    pub(super) async fn change_store(&self, op: &Op, seen: Option<Seen>) -> Result<Option<Change>> {
         self.check_published(op)?;
         self.check_renamed(op)?;
         for (dir, _) in subject(op).map(|_| names(op)).unwrap_or_default() {
@@ -42,7 +44,7 @@ impl WriteThrough {
         match op {
             Op::Mkdir { parent, name, .. } => self.create_directory(*parent, name).await,
             Op::Link { ino, parent, name } => self.link(*ino, *parent, name).await,
-            Op::Remove { parent, name } => self.remove(*parent, name).await,
+            Op::Remove { parent, name } => self.remove(*parent, name, seen).await,
             Op::RemoveDir { parent, name } => self.remove_directory(*parent, name).await,
             Op::Rename {
                 parent,
@@ -52,7 +54,7 @@ impl WriteThrough {
                 no_replace,
             } => {
                 let (from, to) = ((*parent, name), (*new_parent, new_name));
-                self.rename(from, to, *no_replace).await
+                self.rename(from, to, *no_replace, seen).await
             }
             Op::Create { .. }
             | Op::SetAttr { .. }
@@ -141,14 +143,15 @@ impl WriteThrough {
         }))))
     }
 
-    async fn remove(&self, parent: Ino, name: &Name) -> Result<Option<Change>> {
+    async fn remove(&self, parent: Ino, name: &Name, seen: Option<Seen>) -> Result<Option<Change>> {
         for _ in 0..ATTEMPTS {
             let Some(file) = self.file(parent, name)? else {
                 return Ok(None);
             };
-
+            require_seen(&self.meta, &file, seen)?;
             self.keep_directory((parent, name)).await?;
-            match self.runner.remove(&file, Removal::Asked).await {
+            let why = seen.map_or(Removal::Asked, |_| Removal::Read);
+            match self.runner.remove(&file, why).await {
                 Err(error) if error.code == Code::Stale => {
                     self.sync.compare_surprising(parent, name).await?;
                 }
@@ -209,6 +212,7 @@ impl WriteThrough {
         from: (Ino, &Name),
         to: (Ino, &Name),
         no_replace: bool,
+        seen: Option<Seen>,
     ) -> Result<Option<Change>> {
         let (above, target) = (self.directory(from.0)?, self.directory(to.0)?);
         if above.mount != target.mount || from == to {
@@ -231,7 +235,11 @@ impl WriteThrough {
             if present.is_some_and(|attr| no_replace || attr.kind == FileKind::Directory) {
                 return Ok(None);
             }
-            let replaces = self.file(to.0, to.1)?.map(|file| file.fingerprint);
+            let replaced = self.file(to.0, to.1)?;
+            if let Some(replaced) = &replaced {
+                require_seen(&self.meta, replaced, seen)?;
+            }
+            let replaces = replaced.map(|file| file.fingerprint);
             if from.0 != to.0 {
                 self.keep_directory(from).await?;
             }

@@ -58,7 +58,7 @@ impl WriteThrough {
         let made = if is_first {
             self.check_published(&op)?;
             self.confirm(&op, origin.since).await?;
-            self.change_store(&op).await?
+            self.change_store(&op, origin.seen).await?
         } else {
             None
         };

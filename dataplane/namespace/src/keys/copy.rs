@@ -9,11 +9,12 @@ use super::{
 use crate::{
     change::{CopyTo, Intent},
     error::{Error, Result},
+    seen::require_seen,
     stores::{has_tags, leads_to},
 };
 use forebay_client::object::{SAME_OBJECT, etag, precondition, require_room};
 use forebay_proto::v1::{
-    ComparedKey, CopyKeyRequest, KeyEntry, LocalPut,
+    ComparedKey, CopyKeyRequest, KeyEntry, LocalPut, Seen,
     copy_key_request::{Object, Part, What},
     local_put,
 };
@@ -43,11 +44,12 @@ fn if_able<T>(copied: Result<T>) -> Result<Option<T>> {
 
 impl KeyChanges {
     /// The file that the under store has under a path now.
-    pub async fn compare(&self, path: &[u8]) -> Result<ComparedKey> {
+    pub async fn compare(&self, path: &[u8], seen: Option<Seen>) -> Result<ComparedKey> {
         let meta = self.namespace.meta();
         let before = known_file(meta, path)?;
         self.refresh(path).await?;
         let file = known_file(meta, path)?.ok_or_else(no_such_file)?;
+        require_seen(meta, &file, seen)?;
         let ino = file.id.ino;
         let entry = KeyEntry {
             size: file.size(),

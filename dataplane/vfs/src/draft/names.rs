@@ -10,6 +10,7 @@ use super::{
 };
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, Result, Upload};
+use forebay_proto::v1::Seen;
 use forebay_types::{Attr, Code, FileKind, FileRef, Ino};
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -25,7 +26,12 @@ fn is_base_of(draft: &DraftRecord, found: &Attr, file: &FileRef) -> bool {
 
 impl Draft {
     /// What the under store has under a name that has no draft. `None`: not what the masters have `found`.
-    async fn target(&self, to: &Place, found: Option<Attr>) -> Result<Option<DraftRecord>> {
+    async fn target(
+        &self,
+        to: &Place,
+        found: Option<Attr>,
+        seen: Option<Seen>,
+    ) -> Result<Option<DraftRecord>> {
         let namespace = self.context.vfs.namespace();
         let own = self.record();
         let Some(attr) = found else {
@@ -36,7 +42,7 @@ impl Draft {
                 Err(error) => Err(error),
             };
         };
-        let file = match namespace.file_to_write(attr.ino).await {
+        let file = match namespace.file_to_write(attr.ino, seen).await {
             Err(error) if error.code == Code::Stale => return Ok(None),
             file => file?,
         };
@@ -140,6 +146,7 @@ impl Turn<'_> {
         &self,
         to: &Place,
         no_replace: bool,
+        seen: Option<Seen>,
         replaced: Option<&Turn<'_>>,
     ) -> Result<bool> {
         let before = self.record();
@@ -156,7 +163,7 @@ impl Turn<'_> {
         // One that is only read has no lease, so its key and its version may be outdated.
         let target = match replaced.filter(|replaced| replaced.is_written()) {
             Some(replaced) => Some(replaced.record()),
-            None => self.target(to, found).await?,
+            None => self.target(to, found, seen).await?,
         };
         let Some(target) = target.filter(|target| target.mount == before.mount) else {
             return Ok(false);

@@ -117,8 +117,8 @@ impl Draft {
                 publish,
                 Author {
                     since,
-                    holder: 0,
                     extends,
+                    ..Author::default()
                 },
                 &|| Ok(()),
             )

@@ -24,7 +24,7 @@ impl Namespace {
         lease: Option<LeaseRequest>,
     ) -> Result<FileRef> {
         let request = v1::OpenFileRequest {
-            lease: lease.map(Box::new),
+            lease,
             ino: dir.0,
             new_name: name.clone().into_bytes(),
             ..v1::OpenFileRequest::default()
@@ -44,8 +44,8 @@ impl Namespace {
 
     /// Where the under store has a file that the caller will overwrite. Never from the cache, because the rename of
     /// a directory changes keys. `Stale`: it was replaced.
-    pub async fn file_to_write(&self, ino: Ino) -> Result<FileRef> {
-        after_renames(|| self.try_file_to_write(ino, None)).await
+    pub async fn file_to_write(&self, ino: Ino, seen: Option<v1::Seen>) -> Result<FileRef> {
+        after_renames(|| self.try_file_to_write(ino, None, seen)).await
     }
 
     /// As [`Namespace::try_new_file`].
@@ -53,11 +53,13 @@ impl Namespace {
         &self,
         ino: Ino,
         lease: Option<LeaseRequest>,
+        seen: Option<v1::Seen>,
     ) -> Result<FileRef> {
         let request = v1::OpenFileRequest {
-            lease: lease.map(Box::new),
+            lease,
             ino: ino.0,
             write: true,
+            seen,
             ..v1::OpenFileRequest::default()
         };
         self.view.fetch_key("open for writing", request).await

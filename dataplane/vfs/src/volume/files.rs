@@ -3,6 +3,7 @@
 use super::{holder::Asking, shared::Volume, whole::Whole, writer::Writer};
 use crate::draft::{Changing, Draft, DraftId, Place, Role, now_ns};
 use forebay_client::{DraftRecord, Error, Result, call::after_renames};
+use forebay_proto::v1::Seen;
 use forebay_types::{Access, Attr, Code, FileKind, FileRef, Ino, Name, Special, Xattrs};
 use futures::future::{OptionFuture, maybe_done};
 use std::{
@@ -123,12 +124,13 @@ impl Volume {
 
     /// Opens the draft `id` for writing. If there is none, the published file that `find` returns becomes that draft; `None`
     /// and `Stale` mean that it was replaced or removed. `is_meant` is asked whether the file has the name that the caller
-    /// has in mind.
+    /// has in mind. `seen`: what a caller that empties the file has read of it.
     pub async fn edit(
         &self,
         id: DraftId,
         find: impl FnOnce() -> Option<Ino>,
         start: Start,
+        seen: Option<Seen>,
         is_meant: impl FnOnce(&DraftRecord) -> bool,
     ) -> Result<Writer> {
         let gone = || Error::new(Code::Stale, "the file was replaced, renamed or removed");
@@ -178,6 +180,7 @@ impl Volume {
         };
         if start == Start::Empty {
             draft.check_locks()?;
+            writer.require_seen(seen).await?;
             draft.change(|it| it.resize(0)).await?;
         }
         drop(alone);
@@ -222,7 +225,7 @@ impl Volume {
         let (vfs, namespace) = (self.vfs(), self.namespace());
         let ino = vfs.attr(ino).await?.value.ino;
         let found = tokio::try_join!(
-            namespace.try_file_to_write(ino, asking.as_ref().map(Asking::request)),
+            namespace.try_file_to_write(ino, asking.as_ref().map(Asking::request), None),
             namespace.resolve_inode(ino)
         );
         let (file, found) = found.map_err(|error| vfs.vanished(ino, error))?;
@@ -242,7 +245,7 @@ impl Volume {
             Some(found) => match self.locate(found.ino).await {
                 // It was deleted in the under store.
                 Err(error) if error.code == Code::Stale => namespace.new_file(dir, &name).await?,
-                located => namespace.file_to_write(located?.attr.ino).await?,
+                located => namespace.file_to_write(located?.attr.ino, None).await?,
             },
             None => namespace.new_file(dir, &name).await?,
         };

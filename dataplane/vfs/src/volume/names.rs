@@ -7,6 +7,7 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_client::{Error, Result, session::Author};
+use forebay_proto::v1::Seen;
 use forebay_types::{Access, Attr, Code, FileKind, Ino, MountId, Name, Op, SCRATCH_PREFIX};
 use futures::{StreamExt as _, TryFutureExt as _, stream};
 use std::{
@@ -196,6 +197,16 @@ impl Volume {
 
     /// Applies an operation that a program has asked for, which changes the times of `dirs`.
     pub(super) async fn apply_in(&self, dirs: &[Ino], op: Op) -> Result<Option<Attr>> {
+        self.apply_sparing(dirs, op, None).await
+    }
+
+    /// As [`Volume::apply_in`], but a newer version than was `seen` keeps the name that the operation would take from it.
+    pub(super) async fn apply_sparing(
+        &self,
+        dirs: &[Ino],
+        op: Op,
+        seen: Option<Seen>,
+    ) -> Result<Option<Attr>> {
         let started_ns = now_ns();
         let applied = self
             .namespace()
@@ -203,6 +214,7 @@ impl Volume {
                 op,
                 Author {
                     holder: self.holder.id,
+                    seen,
                     ..Author::default()
                 },
                 // A lock can expire while the operation waits.
@@ -282,8 +294,8 @@ impl Volume {
         }
     }
 
-    /// Removes a file. Those who have it open keep it.
-    pub async fn remove(&self, (parent, name): Place) -> Result<()> {
+    /// Removes a file. Those who have it open keep it. `seen`: what the caller has read under the name.
+    pub async fn remove(&self, (parent, name): Place, seen: Option<Seen>) -> Result<()> {
         self.context.check_locks(parent)?;
         let file = self.named(parent, &name).await?;
         let remove = Op::Remove {
@@ -302,10 +314,10 @@ impl Volume {
         let removed = match &file.draft {
             Some(draft) => {
                 draft
-                    .in_turn(|it| self.remove_draft(it, parent, remove))
+                    .in_turn(|it| self.remove_draft(it, parent, remove, seen))
                     .await
             }
-            None => self.apply_in(&[parent], remove).await.map(drop),
+            None => self.apply_sparing(&[parent], remove, seen).await.map(drop),
         };
         if is_gone(&removed)
             && let Some(late) = self.opened_meanwhile(&file, (parent, &name))
@@ -315,7 +327,13 @@ impl Volume {
         removed
     }
 
-    async fn remove_draft(&self, draft: Turn<'_>, dir: Ino, remove: Op) -> Result<()> {
+    async fn remove_draft(
+        &self,
+        draft: Turn<'_>,
+        dir: Ino,
+        remove: Op,
+        seen: Option<Seen>,
+    ) -> Result<()> {
         if draft.is_dirty() {
             self.vfs().outlast(dir, || draft.retract()).await?;
         }
@@ -323,7 +341,7 @@ impl Volume {
         let is_known = draft.rules().moves == Answerer::Masters;
         let mut removed = Ok(());
         if is_known || (record.is_scratch() && record.maybe_stored) {
-            removed = self.apply_in(&[dir], remove).await.map(drop);
+            removed = self.apply_sparing(&[dir], remove, seen).await.map(drop);
         } else {
             self.context.times.touch(dir, now_ns());
         }

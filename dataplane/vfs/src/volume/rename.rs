@@ -7,6 +7,7 @@ use super::{
 };
 use crate::draft::{Answerer, Draft, DraftId, Place, Turn, Turns, in_turns, now_ns};
 use forebay_client::Result;
+use forebay_proto::v1::Seen;
 use forebay_types::{Attr, FileKind, Ino, Op};
 use futures::{StreamExt as _, TryStreamExt as _, future::OptionFuture, stream};
 use std::{
@@ -29,14 +30,27 @@ impl Volume {
         Some(self.drafts.at(*dir, name)?.id)
     }
 
-    /// Renames a file or a directory. With `no_replace`, at most one of several nodes gets the new name.
-    pub async fn rename(&self, from: &Place, to: &Place, no_replace: bool) -> Result<()> {
-        self.move_name(from, to, no_replace).await?;
+    /// Renames a file or a directory. With `no_replace`, at most one of several nodes gets the new name. `seen`: what
+    /// the caller has read under that name.
+    pub async fn rename(
+        &self,
+        from: &Place,
+        to: &Place,
+        no_replace: bool,
+        seen: Option<Seen>,
+    ) -> Result<()> {
+        self.move_name(from, to, no_replace, seen).await?;
         self.carry_superseded(&[(from, to)]).await;
         Ok(())
     }
 
-    async fn move_name(&self, from: &Place, to: &Place, no_replace: bool) -> Result<()> {
+    async fn move_name(
+        &self,
+        from: &Place,
+        to: &Place,
+        no_replace: bool,
+        seen: Option<Seen>,
+    ) -> Result<()> {
         self.context.check_locks(from.0)?;
         self.context.check_locks(to.0)?;
         let moved = self.named(from.0, &from.1).await?;
@@ -76,7 +90,12 @@ impl Volume {
                 self.make_dirty(draft).await;
             }
             let is_local = async || {
-                Result::Ok(!is_commit && self.rename_dirty(draft, to, no_replace, &replaced).await?)
+                Result::Ok(
+                    !is_commit
+                        && self
+                            .rename_dirty(draft, to, no_replace, seen, &replaced)
+                            .await?,
+                )
             };
             // The under store can rename only what it has. Its refusal settles an upload that had no answer.
             let is_local = is_local().await?
@@ -95,7 +114,7 @@ impl Volume {
         let old = replaced.draft.as_ref();
         let new = moved.draft.as_ref();
         let renamed = in_turns(old.into_iter().chain(new).collect(), |turns| async move {
-            let renamed = self.apply_in(&dirs, rename).await?;
+            let renamed = self.apply_sparing(&dirs, rename, seen).await?;
             self.report_new_name(to);
             if let Some(attr) = moved.attr.filter(|_| renamed.is_none()) {
                 // A scratch file has a new ctime, and the master's message may be slower than the next `stat`.
@@ -147,6 +166,7 @@ impl Volume {
         draft: &Arc<Draft>,
         to: &Place,
         no_replace: bool,
+        seen: Option<Seen>,
         replaced: &Named,
     ) -> Result<bool> {
         if !draft.is_dirty() {
@@ -157,7 +177,9 @@ impl Volume {
             replaced.into_iter().chain([draft]).collect(),
             |turns| async move {
                 let draft = turns.of(Some(draft)).expect("it is one of them");
-                draft.rename_dirty(to, no_replace, turns.of(replaced)).await
+                draft
+                    .rename_dirty(to, no_replace, seen, turns.of(replaced))
+                    .await
             },
         );
         rename.await

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::draft::{Changing, Draft, Durability, Role};
 use forebay_client::{Error, Result};
-use forebay_proto::v1::KeyEntry;
+use forebay_proto::v1::{KeyEntry, Seen};
 use forebay_types::Code;
 use rustix::fs::FallocateFlags;
 use std::{
@@ -109,6 +109,24 @@ impl Writer {
             guard.end().await;
             written
         })
+    }
+
+    /// Fails if the file has no changes, and is an outside writer's version that replaces what was `seen`.
+    pub async fn require_seen(&self, seen: Option<Seen>) -> Result<()> {
+        let draft = self.draft()?;
+        if seen.is_some_and(|seen| seen.ino != draft.ino().0) && !draft.is_changed() {
+            match self
+                .volume
+                .namespace()
+                .file_to_write(draft.ino(), seen)
+                .await
+            {
+                // Its upload becomes a conflict copy.
+                Err(error) if matches!(error.code, Code::Stale | Code::NotFound) => {}
+                checked => drop(checked?),
+            }
+        }
+        Ok(())
     }
 
     /// Cuts the file, or extends it with zeros.

@@ -72,11 +72,11 @@ fn fuzz_calls_of_a_node() {
             path: "/ml/data/own/../other/secret".into(),
             ino: 0,
         }),
-        What::OpenFile(v1::OpenFileRequest {
+        What::OpenFile(Box::new(v1::OpenFileRequest {
             ino,
             open: true,
             ..Default::default()
-        }),
+        })),
         operation(mkdir(dir, "d")),
         operation(Op::Rename {
             parent,

@@ -141,6 +141,7 @@ impl Scene {
     fn open(&self, caller: &Master, path: &str) -> Result<v1::FileRef, Code> {
         let request = v1::OpenFileRequest {
             lease: None,
+            seen: None,
             ino: self.resolve(caller, path)?,
             open: false,
             new_name: Bytes::new(),

@@ -129,6 +129,19 @@ fn a_download_of_outdated_bytes_is_not_followed_by_the_deletion_of_the_new_ones(
 }
 
 #[test]
+fn a_download_of_outdated_bytes_is_not_uploaded_over_the_new_ones() {
+    for gateway in Gateway::both(&[]) {
+        gateway.put("box/a", b"old").ok();
+        gateway.store.put("box/a", b"old, new");
+        assert_eq!(gateway.get("box/a").body, b"old");
+        let edited = gateway.put("box/a", b"old, mine");
+        assert_eq!(edited.outcome(), "409 OperationAborted");
+        assert_eq!(gateway.get("box/a").body, b"old, new");
+        gateway.put("box/a", b"old, new, mine").ok();
+    }
+}
+
+#[test]
 fn a_long_copy_is_answered_early_and_a_failed_one_never_ends_well() {
     let gateway = Gateway::on_bucket(&[]);
     for key in ["box/kept", "box/gone"] {

@@ -202,7 +202,7 @@ fn a_late_close_does_not_save_what_the_next_writer_has_begun() {
         drop(inside);
         let second = node
             .runtime
-            .block_on(desk.volume.edit(ID, || None, Start::Empty, |_| true))
+            .block_on(desk.volume.edit(ID, || None, Start::Empty, None, |_| true))
             .unwrap();
         node.runtime.block_on(second.write(0, b"half")).unwrap();
         late.block_on(close).unwrap();

@@ -102,7 +102,8 @@ impl Adapter {
                     set.mode = fs.mode_without_set_ids(request.ino).await?;
                 }
                 if let Some(size) = size {
-                    fs.resize(request.ino, size, by_path).await?;
+                    fs.resize(request.ino, size, by_path, request.thread)
+                        .await?;
                 }
                 fs.setattr(request.ino, set).await
             };

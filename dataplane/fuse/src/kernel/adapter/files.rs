@@ -47,7 +47,9 @@ fn flag_if(condition: bool, flag: u32) -> u32 {
 /// Opens the published version of a node. `direct`: the flags for a reader of a draft.
 async fn answer_reader(
     fs: &Fs<BackingFile>,
-    (node, device): (Ino, &Device),
+    node: Ino,
+    thread: u32,
+    device: &Device,
     (handle, quiet, direct): (u64, u32, u32),
     reply: Reply,
 ) {
@@ -56,6 +58,7 @@ async fn answer_reader(
         Ok(inode) => inode,
         Err(failure) => return fail(fs, Op::Open, &failure, reply),
     };
+    fs.note_read(node, thread, inode.file().id.ino);
     if fs.has_got_draft(node) {
         return reply.value(&OpenOut::new(handle, quiet | direct | fopen::KEEP_CACHE));
     }
@@ -196,8 +199,15 @@ impl Adapter {
                 Ok(Some(opened)) => opened,
                 // The draft has just ended.
                 Ok(None) => {
-                    return answer_reader(&fs, (node, &device), (handle, quiet, direct), reply)
-                        .await;
+                    return answer_reader(
+                        &fs,
+                        node,
+                        request.thread,
+                        &device,
+                        (handle, quiet, direct),
+                        reply,
+                    )
+                    .await;
                 }
                 Err(failure) => return fail(&fs, Op::Open, &failure.of_opening(), reply),
             };
@@ -224,7 +234,7 @@ impl Adapter {
             self.past_page_cache(flags),
         );
         self.serve(Op::Open, request, async move {
-            answer_reader(&fs, (request.ino, &device), how, reply).await;
+            answer_reader(&fs, request.ino, request.thread, &device, how, reply).await;
         });
     }
 

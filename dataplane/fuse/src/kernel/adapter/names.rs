@@ -155,7 +155,7 @@ impl Adapter {
     pub(super) fn unlink(&self, request: Request, name: Vec<u8>, reply: Reply) {
         let fs = self.fs.clone();
         self.serve(Op::Other, request, async move {
-            let unlinked = fs.unlink(request.ino, &name).await;
+            let unlinked = fs.unlink(request.ino, &name, request.thread).await;
             let unlinked = request.id.unless_done(unlinked, Code::NotFound);
             answer(&fs, Op::Other, unlinked, reply);
         });
@@ -195,7 +195,9 @@ impl Adapter {
         }
         self.serve(Op::Other, request, async move {
             let (from, to) = ((request.ino, &*name), (to.0, &*to.1));
-            let renamed = fs.rename(from, to, no_replace, request.id).await;
+            let renamed = fs
+                .rename(from, to, no_replace, request.id, request.thread)
+                .await;
             answer(&fs, Op::Other, renamed, reply);
         });
     }

@@ -27,7 +27,9 @@ const MAX_TRANSFERRED: u64 = 4 * PART_SIZE;
 pub(in crate::change) enum Removal {
     /// A user wants the name gone, whatever its version. The client tells the next leader if it gets no answer.
     Asked,
-    /// The same from a client of a gateway, which does not.
+    /// As `Asked`, but the file was read, so another version stays.
+    Read,
+    /// As `Asked`, from a client of a gateway, which does not tell the next leader.
     Unrepeated,
     /// This version was copied.
     Copied,
@@ -121,7 +123,7 @@ impl Runner {
             ..
         } = file;
         let scope = match why {
-            Removal::Asked => self.fence.open(*mount, key),
+            Removal::Asked | Removal::Read => self.fence.open(*mount, key),
             Removal::Unrepeated | Removal::Copied => {
                 self.scope(*mount, key, Request::Delete).await?
             }
@@ -254,7 +256,8 @@ impl Runner {
             let writer = writer_of(store)?;
             match step {
                 Step::Delete(_, version) => {
-                    let deletion = if why != Removal::Copied && side == Side::Primary {
+                    let is_any = matches!(why, Removal::Asked | Removal::Unrepeated);
+                    let deletion = if is_any && side == Side::Primary {
                         Deletion::Any(&version)
                     } else {
                         Deletion::Only(&version)

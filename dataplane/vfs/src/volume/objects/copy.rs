@@ -3,7 +3,7 @@
 use super::{NewObject, Objects, change::bytes};
 use forebay_client::Result;
 use forebay_proto::v1::{
-    ComparedKey, CopyKeyRequest, KeyCondition, KeyEntry, KeyPath,
+    CompareKeyRequest, ComparedKey, CopyKeyRequest, KeyCondition, KeyEntry, Seen,
     copy_key_request::{Object, Part, What},
 };
 use std::ops::Range;
@@ -18,10 +18,13 @@ pub struct Kept {
 
 impl Objects {
     /// Asks the under store which file it has under a path. `NotFound`: none.
-    pub async fn compare(&self, path: &str) -> Result<ComparedKey> {
+    pub async fn compare(&self, path: &str, seen: Option<Seen>) -> Result<ComparedKey> {
         self.call(
             "compare",
-            KeyPath { path: bytes(path) },
+            CompareKeyRequest {
+                path: bytes(path),
+                seen,
+            },
             |mut keys, it| async move { keys.compare(it).await },
         )
         .await

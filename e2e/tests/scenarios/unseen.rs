@@ -1,0 +1,70 @@
+//! An outside writer replaces a cached file. Programs that were shown the old version spare the new one.
+
+use crate::{store::Store, world::eventually, writing::PATIENCE};
+use std::{fs, process::Command};
+
+fn stores() -> impl Iterator<Item = Store> {
+    let modes = ["write=through", "write=back"].into_iter();
+    modes.map(|mode| Store::bucket(["--option", mode, "--option", "sync=1h"]))
+}
+
+fn await_object(store: &Store, key: &str, text: &str) {
+    eventually(&format!("{key} is '{text}'"), PATIENCE, || {
+        store.get(key).is_some_and(|found| found == text.as_bytes())
+    });
+}
+
+/// Runs a script with the path of a file, and that of a local directory.
+fn succeeds(store: &Store, script: &str, name: &str) -> bool {
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", script]).arg(store.world.at(name));
+    shell.arg(store.world.dir.path());
+    shell.output().unwrap().status.success()
+}
+
+#[test]
+fn moves_and_edits_fail_after_an_outdated_read_and_succeed_when_repeated() {
+    let scripts = [
+        r#"mv "$0" "$1/moved""#,
+        r#"gzip -f "$0""#,
+        r#"sed -i s/old/edited/ "$0""#,
+        r#"cat "$0" > "$1/copy"; rm "$0""#,
+        r#"text=$(cat "$0"); echo "$text, mine" > "$0""#,
+    ];
+    for store in stores() {
+        let names = (0..scripts.len()).map(|index| format!("f{index}"));
+        let names: Vec<_> = names.collect();
+        for name in &names {
+            store.put(name, b"old");
+        }
+        let _local = store.mount();
+        for (script, name) in scripts.iter().zip(&names) {
+            assert_eq!(fs::read(store.world.at(name)).unwrap(), b"old");
+            store.put(name, b"old, new");
+            assert!(!succeeds(&store, script, name), "{store}: {script}");
+            assert_eq!(store.get(name).unwrap(), b"old, new", "{store}: {script}");
+            assert!(succeeds(&store, script, name), "{store}: {script}");
+        }
+        let moved = fs::read(store.world.dir.path().join("moved"));
+        assert_eq!(moved.unwrap(), b"old, new");
+        await_object(&store, "f2", "edited, new");
+        await_object(&store, "f4", "old, new, mine\n");
+    }
+}
+
+#[test]
+fn a_file_that_was_not_read_is_removed_or_replaced_whatever_its_version() {
+    for store in stores() {
+        store.put("removed", b"old");
+        store.put("replaced", b"old");
+        let _local = store.mount();
+        for name in ["removed", "replaced"] {
+            assert!(store.world.at(name).exists());
+            store.put(name, b"old, new");
+        }
+        fs::remove_file(store.world.at("removed")).unwrap();
+        fs::write(store.world.at("replaced"), b"mine").unwrap();
+        assert_eq!(store.get("removed"), None);
+        await_object(&store, "replaced", "mine");
+    }
+}
