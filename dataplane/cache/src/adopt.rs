@@ -8,7 +8,7 @@ use crate::{
     tier::{Tier, beside, device},
 };
 use forebay_kv::Batch;
-use forebay_types::{FileRef, MountId, PAGE_SIZE, page::page_count};
+use forebay_types::{FileRef, Medium, MountId, PAGE_SIZE, page::page_count};
 use std::{
     fs::File,
     io,
@@ -35,13 +35,16 @@ impl Store {
         }
     }
 
-    /// The tier with the most free space takes turns with those of its medium that have at least half as much.
+    /// A draft may become the only copy, so it gets a disk if there is one. The tier with the most free space takes turns
+    /// with those of its medium that have at least half as much.
     fn draft_tier(&self, mount: MountId, turn: usize) -> Option<&Arc<Tier>> {
         let mut tiers: Vec<_> = self
             .usable(mount)
             .map(|tier| (tier, tier.capacity().free))
             .collect();
-        let (best, most) = *tiers.iter().max_by_key(|(_, free)| *free)?;
+        let (best, most) = *tiers
+            .iter()
+            .max_by_key(|(tier, free)| (tier.medium != Medium::Mem, *free))?;
         tiers.retain(|(tier, free)| tier.medium == best.medium && *free >= most / 2);
         Some(tiers[turn % tiers.len()].0)
     }

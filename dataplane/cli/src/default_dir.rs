@@ -1,23 +1,24 @@
 //! The data directory of `forebay local` unless the user names one.
 
 use crate::failure::Failure;
+use forebay_service::data_dir::DataDir;
 use forebay_types::MountSpec;
 use siphasher::sip::SipHasher13;
 use std::{
     collections::BTreeSet,
-    env,
+    env, fs,
     hash::Hasher as _,
     os::unix::ffi::OsStrExt,
     path::{Component, Path, PathBuf},
 };
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Where the default directories are in `XDG_CACHE_HOME`.
-pub(crate) const BELOW_CACHE_HOME: &str = "forebay/local";
+/// Where the default directories are in `XDG_CACHE_HOME` and `XDG_STATE_HOME`.
+pub(crate) const BELOW_HOME: &str = "forebay/local";
 
 /// Depends on the mount point, so that two mounts do not share a directory.
 pub(crate) fn of(mount_point: &Path) -> Result<PathBuf, Failure> {
-    Ok(below(&cache_root()?, mount_point))
+    existing(|root| below(root, mount_point))
 }
 
 /// The same where nothing is mounted: it depends on the under stores and their paths.
@@ -26,16 +27,53 @@ pub(crate) fn of_mounts(mounts: &[MountSpec]) -> Result<PathBuf, Failure> {
         .iter()
         .map(|mount| format!("{}={}\0", mount.path, mount.uri));
     let stores: String = stores.collect::<BTreeSet<_>>().into_iter().collect();
-    Ok(cache_root()?.join(name(Path::new(&stores))))
+    existing(|root| root.join(name(Path::new(&stores))))
 }
 
-/// The parent of all default directories.
+/// The directory below the root for writable mounts if it exists, and otherwise that below the root for caches.
+fn existing(below: impl Fn(&Path) -> PathBuf) -> Result<PathBuf, Failure> {
+    let [cache, state] = roots()?.map(|root| below(&root));
+    Ok(if state.exists() { state } else { cache })
+}
+
+/// The place of a default directory that may get the only copy of a file. An existing one moves there, unless it is in
+/// use or on another file system.
+pub(crate) fn for_writing(dir: PathBuf) -> Result<PathBuf, Failure> {
+    let [_, root] = roots()?;
+    let safe = root.join(dir.file_name().expect("it is below a root"));
+    if dir == safe || !dir.exists() {
+        return Ok(safe);
+    }
+    if DataDir::is_in_use(&dir) {
+        return Ok(dir);
+    }
+    match fs::create_dir_all(&root).and_then(|()| fs::rename(&dir, &safe)) {
+        Ok(()) => Ok(safe),
+        Err(error) => {
+            tracing::warn!(%error, dir = %dir.display(), "cannot move the data directory to {}: do not delete it while it has dirty or scratch files", root.display());
+            Ok(dir)
+        }
+    }
+}
+
+/// The parents of the default directories: for caches, and for writable mounts, because people empty `~/.cache`.
+pub(crate) fn roots() -> Result<[PathBuf; 2], Failure> {
+    let cache = cache_root()?;
+    let home = env::var_os("HOME").map(PathBuf::from);
+    let usual = home.filter(|home| cache.starts_with(home.join(".cache")));
+    let state = env::var_os("XDG_STATE_HOME").map(PathBuf::from);
+    let state = state.or_else(|| Some(usual?.join(".local/state")));
+    let state = state.map_or_else(|| cache.clone(), |state| state.join(BELOW_HOME));
+    Ok([cache, state])
+}
+
+/// The parent of the default directories of read-only mounts.
 pub(crate) fn cache_root() -> Result<PathBuf, Failure> {
     let cache = env::var_os("XDG_CACHE_HOME")
         .map(PathBuf::from)
         .or_else(|| env::var_os("HOME").map(|home| Path::new(&home).join(".cache")))
         .ok_or_else(|| Failure::usage("neither XDG_CACHE_HOME nor HOME is set: use --data-dir"))?;
-    Ok(cache.join(BELOW_CACHE_HOME))
+    Ok(cache.join(BELOW_HOME))
 }
 
 /// A directory of version 0.1 is used where it is, unless a later version has made its own, which may hold dirty files.
@@ -78,7 +116,6 @@ fn legacy_name(mount_point: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::fs;
 
     #[test]
     fn the_directory_of_each_release_is_found() {

@@ -328,7 +328,7 @@ pub trait LocalWorker: Send + Sync + 'static {
         Err(cannot_write())
     }
 
-    /// Keeps content that the under store would not take on this node for a week, and returns its path.
+    /// Keeps content that the under store would not take on this node, and returns its path.
     async fn rescue(
         &self,
         _content: Arc<File>,

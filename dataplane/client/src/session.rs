@@ -16,6 +16,7 @@ pub struct Author {
     pub since: u64,
     pub holder: u64,
     pub extends: u64,
+    pub seen: Option<v1::Seen>,
 }
 
 /// Called before each attempt to apply an operation. A permanent error ends the attempts.
@@ -139,6 +140,7 @@ impl Session {
                         since: author.map_or(0, |it| it.since),
                         holder: author.map_or(0, |it| it.holder),
                         extends: author.map_or(0, |it| it.extends),
+                        seen: author.and_then(|it| it.seen),
                         ..operation_to_wire(id, op.clone())
                     };
                     let calls = self.master.calls();

@@ -36,7 +36,7 @@ reasons! {
     PathInUse PodsCrashing PodsNotStarting PodsRefused PodsUnschedulable QuorumLost Readable Recovering RecoveryFailed Rejected RollingOut Running
     Scheduled SealFailed SealKeyInvalid SecondaryNotEmpty SecretNotFound SecretTooLarge SecretUnreadable Serving
     Settled StartFailed Starting StoreNotFound StoreUnreachable SubPathInvalid Succeeded SyncCostly TierFailed
-    TokenNotIssued Unreadable UpgradePending UploadsFailing VolumeExpansionFailed VolumeNotAdopted VolumeOutdated VolumePending VolumeReplaced Waiting
+    TokenNotIssued Unreadable UnsentFiles UpgradePending UploadsFailing VolumeExpansionFailed VolumeNotAdopted VolumeOutdated VolumePending VolumeReplaced Waiting
     WaitingForWarmup WarmupComplete WarmupNotFound WarmupTimedOut
     WebhookFailed WorkersDown WorkersStarting
 }

@@ -123,6 +123,7 @@ pub struct Worker {
     pub address: String,
     /// Whether it sends heartbeats.
     pub alive: bool,
+    pub unsent_files: u64,
     pub tiers: Vec<Tier>,
 }
 
@@ -149,6 +150,11 @@ pub struct Change {
 }
 
 impl View {
+    /// Whether there is no leader's report, but one may be about to arrive.
+    pub fn is_unknown(&self, now: Timestamp) -> bool {
+        self.quorum.is_none() && (self.leaderless_since.is_none() || self.grace(now).is_some())
+    }
+
     /// Sets the leader and the members of the quorum.
     pub fn set_quorum(&mut self, answers: &[v1::QuorumResponse]) {
         let leading = answers.iter().filter_map(|answer| {
@@ -392,6 +398,7 @@ fn worker(report: v1::report_response::WorkerReport, dead_after: Duration) -> Wo
         id,
         address,
         alive: Duration::from_millis(report.heartbeat_age_ms) < dead_after,
+        unsent_files: report.counters.map_or(0, |it| it.unsent_files),
         tiers: report
             .tiers
             .into_iter()

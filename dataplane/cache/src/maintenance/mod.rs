@@ -32,6 +32,7 @@ impl Store {
         self.record_descriptions();
         self.clean_up_released();
         self.probe();
+        self.unsent.recount();
         self.drop_empty();
         for tier in &self.tiers {
             tier.device().drop_prepared();

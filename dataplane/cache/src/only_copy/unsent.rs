@@ -17,12 +17,12 @@ use std::{
     io::{self, Seek as _, Write as _},
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
-    sync::Arc,
-    time::{Duration, SystemTime},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::SystemTime,
 };
-
-/// Older files are deleted when another one is added.
-const MAX_AGE: Duration = Duration::from_hours(7 * 24);
 
 /// Content of [`UnsentFiles::keep`].
 #[derive(Debug)]
@@ -51,21 +51,37 @@ impl Unsent {
 
     /// Deletes the content and its record.
     pub fn remove(&self) -> io::Result<()> {
-        remove(&self.dir)
+        // There may be none.
+        let _ = fs::remove_file(self.dir.with_extension(RECORD));
+        fs::remove_dir_all(&self.dir)
     }
 }
 
 /// The unsent files on all tiers.
 pub struct UnsentFiles {
     tiers: Vec<Arc<Tier>>,
+    count: AtomicU64,
 }
 
 impl UnsentFiles {
     pub(crate) fn new(tiers: Vec<Arc<Tier>>) -> UnsentFiles {
-        UnsentFiles { tiers }
+        let count = AtomicU64::default();
+        let files = UnsentFiles { tiers, count };
+        files.recount();
+        files
     }
 
-    /// Keeps content of [`Store::create_draft`](crate::Store::create_draft) for at least a week, under a name; returns its path.
+    /// Their number as of the last round of maintenance. Does not wait for a disk.
+    pub fn count(&self) -> u64 {
+        self.count.load(Relaxed)
+    }
+
+    /// People may also delete the files directly.
+    pub(crate) fn recount(&self) {
+        self.count.store(self.ids().len() as u64, Relaxed);
+    }
+
+    /// Keeps content of [`Store::create_draft`](crate::Store::create_draft) under a name until a person removes it; returns its path.
     pub fn keep(&self, content: &File, name: &Name, record: &[u8]) -> Result<PathBuf, Error> {
         let tier = beside(&self.tiers, content)
             .next()
@@ -99,9 +115,6 @@ fn add(unsent: &Path, mut content: &File, name: &[u8], record: &[u8]) -> io::Res
     make_dir(unsent, false)?;
     let dir = dir_of(unsent, random()?);
     make_dir(&dir, false)?;
-    if let Err(error) = remove_before(unsent, dir.metadata()?.modified()? - MAX_AGE) {
-        tracing::warn!(%error, dir = %unsent.display(), "old files cannot be deleted");
-    }
     let path = dir.join(OsStr::from_bytes(name));
     match give_name(content, CWD, &path) {
         Err(Errno::NOENT) => {
@@ -122,30 +135,13 @@ fn add(unsent: &Path, mut content: &File, name: &[u8], record: &[u8]) -> io::Res
     Ok(path)
 }
 
-fn remove(dir: &Path) -> io::Result<()> {
-    // There may be none.
-    let _ = fs::remove_file(dir.with_extension(RECORD));
-    fs::remove_dir_all(dir)
-}
-
-fn remove_before(unsent: &Path, time: SystemTime) -> io::Result<()> {
-    for entry in fs::read_dir(unsent)? {
-        let entry = entry?;
-        let is_own = entry.file_name().to_str().and_then(parse_random).is_some();
-        if is_own && entry.metadata()?.modified()? < time {
-            remove(&entry.path())?;
-        }
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::tier::device::Device;
 
     #[test]
-    fn what_could_not_be_sent_is_found_again_for_a_week() {
+    fn what_could_not_be_sent_is_found_again_at_any_age() {
         let dir = tempfile::tempdir().unwrap();
         let (device, unsent) = (Device::open(dir.path()).unwrap(), dir.path().join(UNSENT));
         let unlinked = tempfile::NamedTempFile::new_in(&dir).unwrap().into_file();
@@ -156,14 +152,9 @@ mod tests {
             let found = Unsent::read(path.parent().unwrap().to_owned()).unwrap();
             assert_eq!(fs::read(found.path).unwrap(), b"content");
             assert_eq!(found.record, b"record");
+            let folder = File::open(found.dir).unwrap();
+            folder.set_modified(SystemTime::UNIX_EPOCH).unwrap();
         }
-        let count = || fs::read_dir(&unsent).unwrap().count();
-        let now = unsent.metadata().unwrap().modified().unwrap();
-        remove_before(&unsent, now - MAX_AGE).unwrap();
-        assert_eq!(count(), 4);
-        fs::create_dir(unsent.join("mail")).unwrap();
-        remove_before(&unsent, now + MAX_AGE).unwrap();
-        assert_eq!(count(), 1);
-        assert!(unsent.join("mail").exists());
+        assert_eq!(fs::read_dir(&unsent).unwrap().count(), 4);
     }
 }

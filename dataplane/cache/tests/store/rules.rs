@@ -8,7 +8,10 @@ use forebay_types::{
     caching::CacheSettings,
     page::{EXTENT_SIZE, page_count},
 };
-use std::{os::unix::fs::FileExt as _, sync::Arc};
+use std::{
+    os::{fd::AsRawFd as _, unix::fs::FileExt as _},
+    sync::Arc,
+};
 
 const NOW: u32 = 1_000_000;
 
@@ -276,4 +279,13 @@ fn a_scrub_drops_the_page_with_a_flipped_bit() {
         assert_eq!(check(&store, &file), [0, 1]);
         assert_eq!(store.origin(&file), Some(reference(1, "a", 2 * MIB + 77)));
     }
+}
+
+#[test]
+fn a_draft_gets_a_disk_even_if_memory_has_more_room() {
+    let fixture = Fixture::tiered(&fast(), &[(Medium::Mem, 80 * MIB), (Medium::Ssd, 8 * MIB)]);
+    let store = fixture.open();
+    let draft = store.create_draft(MountId(1)).unwrap();
+    let path = std::fs::read_link(format!("/proc/self/fd/{}", draft.as_raw_fd()));
+    assert!(path.unwrap().starts_with(&store.tiers()[1].dir));
 }

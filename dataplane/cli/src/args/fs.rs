@@ -145,7 +145,7 @@ pub(crate) struct RmArgs {
 pub(crate) struct FsUnmountArgs {
     /// Path inside a mount, or path in the cluster's tree with --master
     pub(crate) path: String,
-    /// Give up files that the under store does not have yet; workers keep them in unsent/ for a week
+    /// Give up files that the under store does not have yet; workers keep them as unsent files
     #[arg(long)]
     pub(crate) force: bool,
 }

@@ -27,7 +27,7 @@ pub(crate) struct LocalArgs {
     pub(crate) mount_point: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) mounts: MountArgs,
-    /// Directory for metadata and cache [default: below ~/.cache/forebay]
+    /// Directory for metadata and cache [default: below ~/.cache/forebay, or ~/.local/state/forebay if a mount is writable]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
     /// Cache tier: MEM, SSD or HDD. Repeatable [default: half of the free disk, at most 64GiB]

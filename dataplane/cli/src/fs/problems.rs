@@ -98,7 +98,7 @@ fn print_files(files: &[(Address, UnsentFile)], total: u64) {
     print_rest(files.len(), total);
     if files.iter().any(|(_, file)| file.id.is_some()) {
         println!(
-            "\nunsent files are kept for a week: use 'forebay fs retry' or 'forebay fs discard'"
+            "\nunsent files are kept until you use 'forebay fs retry' or 'forebay fs discard'"
         );
     }
 }

@@ -59,9 +59,9 @@ impl Cache {
 
     /// Those that this user can read.
     pub(crate) fn all() -> Vec<Cache> {
-        let system = Path::new(SYSTEM_CACHE_HOME).join(default_dir::BELOW_CACHE_HOME);
+        let system = Path::new(SYSTEM_CACHE_HOME).join(default_dir::BELOW_HOME);
         let mut dirs = BTreeSet::new();
-        for root in default_dir::cache_root().into_iter().chain([system]) {
+        for root in default_dir::roots().into_iter().flatten().chain([system]) {
             dirs.extend(entries(&root).map(|dir| real_path(&dir)));
             dirs.extend(entries(&root.with_file_name(ELSEWHERE)).filter_map(|it| follow(&it)));
         }
@@ -168,11 +168,14 @@ fn write_record(plan: &Plan, socket: PathBuf) -> io::Result<()> {
 }
 
 fn point_to(data_dir: &Path) -> io::Result<()> {
-    let root = default_dir::cache_root().map_err(|it| io::Error::other(it.to_string()))?;
-    if data_dir.parent() == Some(&real_path(&root)) {
+    let roots = default_dir::roots().map_err(|it| io::Error::other(it.to_string()))?;
+    if roots
+        .iter()
+        .any(|root| data_dir.parent() == Some(&real_path(root)))
+    {
         return Ok(());
     }
-    let pointers = root.with_file_name(ELSEWHERE);
+    let pointers = roots[0].with_file_name(ELSEWHERE);
     fs::create_dir_all(&pointers)?;
     fs::write(
         pointers.join(default_dir::name(data_dir)),

@@ -130,6 +130,7 @@ pub(crate) async fn mount(entry: MountHelper) -> Result<(), Failure> {
     command.envs(env::home_dir().map(|home| ("HOME", home)));
     if geteuid().is_root() && env::var_os("XDG_CACHE_HOME").is_none() {
         command.env("XDG_CACHE_HOME", SYSTEM_CACHE_HOME);
+        command.env_remove("XDG_STATE_HOME");
     }
     command.envs(variables).current_dir("/");
     background::start(command).await

@@ -31,7 +31,7 @@ struct LocalConfig {
     /// Under stores to mount. Required unless the command line names some, which replace these.
     #[serde(deserialize_with = "forebay_config::mounts")]
     mounts: Vec<MountSpec>,
-    /// Directory for metadata and cache. Absent: below `~/.cache/forebay`.
+    /// Directory for metadata and cache. Absent: below `~/.cache/forebay`, or `~/.local/state/forebay` if a mount is writable.
     data_dir: Option<PathBuf>,
     /// Cache tiers. Absent: one in `data_dir`, with half of the free disk and at most 64GiB.
     tiers: Vec<TierSpec>,
@@ -185,12 +185,18 @@ fn data_dir(
     mount_point: Option<&Path>,
     mounts: &[MountSpec],
 ) -> Result<PathBuf, Failure> {
-    match (given, mount_point) {
-        (Some(dir), _) => std::path::absolute(home::expand(&dir))
-            .map_err(|error| Failure::usage(format!("invalid data directory: {error}"))),
-        (None, Some(mount_point)) => default_dir::of(mount_point),
-        (None, None) => default_dir::of_mounts(mounts),
+    if let Some(dir) = given {
+        return std::path::absolute(home::expand(&dir))
+            .map_err(|error| Failure::usage(format!("invalid data directory: {error}")));
     }
+    let dir = match mount_point {
+        Some(mount_point) => default_dir::of(mount_point)?,
+        None => default_dir::of_mounts(mounts)?,
+    };
+    if mounts.iter().any(|it| it.is_writable() || it.is_scratch()) {
+        return default_dir::for_writing(dir);
+    }
+    Ok(dir)
 }
 
 /// The master of a `forebay local` with that much memory in all.

@@ -65,7 +65,7 @@ impl Draft {
         match unsent.await {
             Ok(kept) => {
                 let kept = kept.display();
-                tracing::error!(%failure, %file, %kept, "what was written to a file could not be stored: it is kept on this node for a week, see 'forebay fs problems'");
+                tracing::error!(%failure, %file, %kept, "what was written to a file could not be stored: it is kept on this node, see 'forebay fs problems'");
                 true
             }
             Err(error) => {

@@ -39,7 +39,7 @@ impl Dirty {
             let kept = self
                 .rescue(content.clone(), file, why.to_owned(), is_damaged)
                 .await?;
-            tracing::error!(key = %entry.key().escape_ascii(), kept = %kept.display(), why, "a dirty file is not stored: it is kept on this node for a week");
+            tracing::error!(key = %entry.key().escape_ascii(), kept = %kept.display(), why, "a dirty file is not stored: it is kept on this node");
         }
         self.table.lock().incarnation = random_id();
         self.remove(content).await

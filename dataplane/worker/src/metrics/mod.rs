@@ -204,6 +204,7 @@ impl Metrics {
             pages_from_cache: self.pages_from_cache.get(),
             bytes_read: self.bytes_read.get(),
             bytes_missed: self.bytes_missed.get(),
+            unsent_files: store.unsent.count(),
         }
     }
 }

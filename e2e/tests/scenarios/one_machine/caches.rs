@@ -84,3 +84,23 @@ fn scratch_files_keep_their_cache() {
     machine.umount().output().unwrap();
     refused(remove(&machine), 1, "it has scratch files");
 }
+
+#[test]
+fn written_files_survive_emptying_the_cache_directory() {
+    for was_read_only in [false, true] {
+        let machine = Machine::new();
+        if was_read_only {
+            machine.mount(&[]).output().unwrap();
+            machine.umount().output().unwrap();
+        }
+        let mount = || machine.mount(&["tmp=scratch:"]).output().unwrap();
+        mount();
+        fs::write(machine.world.at("tmp/only"), "copy").unwrap();
+        machine.umount().output().unwrap();
+        assert_eq!(machine.caches().len(), 1);
+        let removed = fs::remove_dir_all(machine.path(".cache"));
+        assert_eq!(removed.is_ok(), was_read_only);
+        mount();
+        assert_eq!(fs::read(machine.world.at("tmp/only")).unwrap(), b"copy");
+    }
+}

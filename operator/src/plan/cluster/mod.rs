@@ -37,6 +37,7 @@ use crate::plan::{
     object::{Kind, Object},
     reason::Reason,
     unreadable::{self, Unreadable},
+    view,
 };
 use forebay_crds::{CacheCluster, CacheClusterStatus, Quantity, WorkerGroup};
 use forebay_types::MountSpec;
@@ -113,7 +114,9 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
     }
     // A Dataset cannot stop a deletion that has started, and nothing can be kept in a namespace
     // that is being deleted.
-    let blocked = blocked(observed).filter(|_| !observed.erasing && !observed.namespace_ends);
+    let blocked = blocked(observed)
+        .or_else(|| unsent(observed))
+        .filter(|_| !observed.erasing && !observed.namespace_ends);
     if deleting && blocked.is_none() {
         return plan_deletion(observed);
     }
@@ -195,11 +198,9 @@ fn awaits_floor(observed: &Observed<'_>) -> bool {
         .masters
         .and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
     let image = template.and_then(|pod| pod.containers.first()?.image.as_deref());
-    let is_unknown = view.quorum.is_none()
-        && (view.leaderless_since.is_none() || view.grace(observed.now).is_some());
     is_ours
         && image.is_some_and(|image| image != observed.image)
-        && (view.below_floor.is_some() || is_unknown)
+        && (view.below_floor.is_some() || view.is_unknown(observed.now))
 }
 
 /// Masters and workers are deleted at once, with all other objects that the cluster owns.
@@ -365,6 +366,20 @@ fn blocked(observed: &Observed<'_>) -> Option<Finding> {
         names.join(", ")
     );
     Some(Finding::yes(DELETION_BLOCKED, Reason::InUse, message))
+}
+
+/// Whether workers have, or may have, the only copy of a file.
+fn unsent(observed: &Observed<'_>) -> Option<Finding> {
+    let view = observed.view;
+    if observed.masters.is_some() && view.is_unknown(observed.now) {
+        let message = "waiting for the masters to report whether workers have unsent files";
+        return Some(Finding::yes(DELETION_BLOCKED, Reason::NoLeader, message));
+    }
+    let files = view::sum(view.workers.iter().map(|worker| worker.unsent_files));
+    let message = format!(
+        "workers have the only copy of files that were not uploaded ({files}): list them with 'forebay fs problems', and retry or discard them"
+    );
+    (files > 0).then(|| Finding::yes(DELETION_BLOCKED, Reason::UnsentFiles, message))
 }
 
 /// Kinds and names of objects.

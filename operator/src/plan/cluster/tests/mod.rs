@@ -103,6 +103,7 @@ impl Default for Case {
             id: 1,
             address: address.to_owned(),
             alive: true,
+            unsent_files: 0,
             tiers: vec![Tier {
                 medium: "SSD".to_owned(),
                 quota: 10 << 30,
@@ -371,8 +372,16 @@ fn a_cluster_in_use_stays() {
         unreadable: vec![unreadable(namespace)],
         ..Case::default()
     };
+    let mut with_unsent = Case::default();
+    with_unsent.view.workers[1].unsent_files = 1;
+    let unasked = Case {
+        view: View::default(),
+        ..Case::default()
+    };
     for (case, blocked) in [
         (Case::default(), None),
+        (with_unsent, Some(Reason::UnsentFiles)),
+        (unasked, Some(Reason::NoLeader)),
         (used(), Some(Reason::InUse)),
         (unread("ns"), Some(Reason::Unreadable)),
         // It may not refer to this cluster.
