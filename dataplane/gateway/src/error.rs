@@ -50,7 +50,7 @@ pub(crate) fn from(Error { code, message }: Error) -> S3Error {
             );
         }
         Code::Unseen => (S3ErrorCode::OperationAborted, ""),
-        Code::Busy | Code::Renaming => (S3ErrorCode::SlowDown, ""),
+        Code::Busy | Code::Renaming | Code::TooManyFiles => (S3ErrorCode::SlowDown, ""),
         Code::NotLeader
         | Code::Timeout
         | Code::Unavailable

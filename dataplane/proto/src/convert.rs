@@ -18,7 +18,7 @@ pub fn status(code: Code, message: impl Into<String>) -> Status {
         Code::NotFound => tonic::Code::NotFound,
         Code::AlreadyExists => tonic::Code::AlreadyExists,
         Code::PermissionDenied => tonic::Code::PermissionDenied,
-        Code::NoSpace | Code::QuotaExceeded => tonic::Code::ResourceExhausted,
+        Code::NoSpace | Code::QuotaExceeded | Code::TooManyFiles => tonic::Code::ResourceExhausted,
         Code::Busy | Code::Stale => tonic::Code::Aborted,
         Code::Timeout | Code::Unconfirmed => tonic::Code::DeadlineExceeded,
         Code::NotLeader | Code::Unavailable => tonic::Code::Unavailable,

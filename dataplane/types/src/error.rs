@@ -88,6 +88,8 @@ codes! {
     Cancelled = 26,
     /// The change would destroy a newer version of a file than the caller has read.
     Unseen = 27,
+    /// The process needs its remaining descriptors for the files that it has accepted.
+    TooManyFiles = 28,
 }
 
 impl Code {
@@ -120,6 +122,7 @@ impl Code {
             Code::Corrupt | Code::Internal => 5,              // EIO
             Code::CrossMount => 18,                           // EXDEV
             Code::TooManyLinks => 31,                         // EMLINK
+            Code::TooManyFiles => 24,                         // EMFILE
             Code::TooLarge => 27,                             // EFBIG
             Code::NameTooLong => 36,                          // ENAMETOOLONG
             Code::Cancelled => 125,                           // ECANCELED

@@ -19,6 +19,7 @@ use rustix::{
     fs::{FallocateFlags, fallocate},
     io::Errno,
     mount::{UnmountFlags, unmount},
+    process::{Pid, Resource, Rlimit, prlimit},
 };
 use std::{
     fs::{self, File},
@@ -357,4 +358,31 @@ fn a_stalled_disk_stops_only_the_programs_that_need_it() {
         writer.end();
     }
     reader.end();
+}
+
+#[test]
+fn at_its_limit_of_descriptors_a_mount_refuses_files_and_stores_those_that_it_took() {
+    let store = Store::bucket(BACK);
+    let local = store.mount();
+    let pid = Pid::from_raw(local.process.pid().cast_signed());
+    let limit = Rlimit {
+        current: Some(400),
+        maximum: Some(400),
+    };
+    prlimit(pid, Resource::Nofile, limit).unwrap();
+    let create = |index: usize| fs::File::create(store.world.at(&format!("f{index}")));
+    let open: Vec<_> = (0..400).map_while(|index| create(index).ok()).collect();
+    let refusal = create(open.len()).unwrap_err();
+    assert_eq!(refusal.raw_os_error(), Some(Errno::MFILE.raw_os_error()));
+    let accepted = open.len();
+    for mut file in open {
+        file.write_all(b"kept").unwrap();
+    }
+    // Closed files do not count.
+    for index in accepted..600 {
+        create(index).unwrap().write_all(b"kept").unwrap();
+    }
+    for index in 0..600 {
+        store.assert_has(&format!("f{index}"), "kept");
+    }
 }

@@ -47,6 +47,7 @@ impl Volume {
 
     async fn start_new(&self, id: DraftId, new: NewFile, may_be_taken: bool) -> Result<Writer> {
         self.context.check_locks(new.dir)?;
+        self.require_descriptor().await?;
         let moves = self.moves.load(Ordering::Relaxed);
         let place = new.name.map(|name| (new.dir, name));
         let probe = || Name::new(Name::PROBE).expect("it is a valid name");
@@ -152,6 +153,7 @@ impl Volume {
             }
             (draft, writer)
         } else {
+            self.require_descriptor().await?;
             // A draft that is abandoned keeps its id while it is read.
             let ino = find().filter(|_| self.drafts.get(id).is_none());
             let (record, asking) = self.locate_with(ino.ok_or_else(gone)?, true).await?;

@@ -60,6 +60,7 @@
 
 mod attributes;
 mod commits;
+mod descriptors;
 mod files;
 mod holder;
 mod live;
