@@ -125,7 +125,8 @@ impl Master {
         // Compiled here, not again in every program.
         async move {
             config::validate(&config)?;
-            let unreachable = if config.peers.is_empty() && config.join.is_empty() {
+            let is_alone = config.peers.is_empty() && config.join.is_empty();
+            let unreachable = if is_alone {
                 Unreachable::fail_unless_resolved(config.data_dir.join(TABLES).exists())
             } else {
                 Unreachable::Tolerate
@@ -180,6 +181,7 @@ impl Master {
                 peers,
                 opened,
                 under_stores: under_stores.clone(),
+                is_alone,
                 lock_timeout: config::lock_timeout(&config),
                 metrics: metrics.clone(),
                 shutdown: shutdown.clone(),

@@ -23,6 +23,7 @@ use tokio::{
 };
 
 mod fixed;
+mod identity;
 mod opening;
 mod probe;
 
@@ -58,6 +59,8 @@ pub struct Mounts {
     /// Notified when a mount was made or changed.
     pub(crate) changed: Notify,
     open: OpenUnderStore,
+    /// There is one master. Several may have different endpoints in their environments.
+    is_alone: bool,
     stores: Mutex<BTreeMap<MountId, OpenStore>>,
     /// When a store last passed a health check.
     healthy: Mutex<BTreeMap<MountId, Instant>>,
@@ -67,10 +70,11 @@ pub struct Mounts {
 type OpenStore = (Arc<MountSpec>, Arc<dyn UnderStore>);
 
 impl Mounts {
-    pub fn new(meta: Arc<Meta>, open: OpenUnderStore) -> Mounts {
+    pub fn new(meta: Arc<Meta>, open: OpenUnderStore, is_alone: bool) -> Mounts {
         Mounts {
             meta,
             open,
+            is_alone,
             requests: Meter::default(),
             changed: Notify::new(),
             secondaries: SecondariesInUse::default(),
@@ -88,7 +92,7 @@ impl Mounts {
     ) -> Result<Vec<Opened>> {
         let have = self.meta.mounts();
         let (delayed, opened): (Vec<Opened>, Vec<Opened>) = opened.into_iter().partition(|m| {
-            !m.reachable && replaces(&have, &m.spec)
+            !m.reachable && (replaces(&have, &m.spec) || self.changes_service(&m.spec))
                 || option_above(&m.spec, self.meta.level()).is_some()
                 || fixed::commit(&m.spec, self.spec_at(&m.spec.path).as_deref(), "")
                     == Commit::Unknown
@@ -109,7 +113,14 @@ impl Mounts {
         for mount in obsolete {
             journal.propose(Command::Unmount { mount }).await?;
         }
-        for spec in missing(&self.meta.mounts(), &wanted) {
+        let mut present = self.meta.mounts();
+        for (_, moved) in present.extract_if(.., |(_, it)| self.changes_service(&it.spec)) {
+            if !moved.configured {
+                self.put(journal, (*moved.spec).clone(), false, true)
+                    .await?;
+            }
+        }
+        for spec in missing(&present, &wanted) {
             if let Some(mount) = opened.iter().find(|m| m.spec == spec) {
                 self.configure(
                     journal,
@@ -121,6 +132,7 @@ impl Mounts {
         for Opened { spec, store, .. } in opened {
             self.keep(&spec, store)?;
         }
+        self.record_services(journal).await?;
         Ok(delayed)
     }
 
@@ -190,8 +202,7 @@ impl Mounts {
         let may_freeze = self.meta.loss().is_none()
             || self.meta.era()?.is_none_or(|era| era.is_released)
             || self.at(&spec.path).is_some_and(is_lost);
-        let mounted = async { journal.propose(self.command(spec, true, may_freeze)?).await };
-        mounted
+        self.put(journal, spec, true, may_freeze)
             .await
             .map(|_| self.changed.notify_one())
             .map_err(|e| e.context(what))
@@ -280,8 +291,8 @@ impl Mounts {
                 .with_commit(spec.clone(), store.as_deref(), &before.commit)
                 .await?;
             self.admit(levels, &fixed).await?;
-            let change = self.command(fixed, false, !before.was_frozen)?;
-            if let Reply::Mount(id) = journal.propose(change).await? {
+            let may_freeze = !before.was_frozen || self.changes_service(&fixed);
+            if let Reply::Mount(id) = self.put(journal, fixed, false, may_freeze).await? {
                 self.keep(&spec, store)?;
                 self.changed.notify_one();
                 return Ok(id);

@@ -30,6 +30,7 @@ mod old_kernel;
 mod one_cache;
 mod one_file;
 mod one_machine;
+mod other_service;
 mod outage;
 mod overwritten;
 mod passthrough;

@@ -233,7 +233,7 @@ pub(crate) struct ProblemsArgs {
 pub(crate) struct RetryArgs {
     /// Path inside a mount, or path in the cluster's tree with --master
     pub(crate) path: OsString,
-    /// Also upload files that seem damaged
+    /// Also upload files that seem damaged, or were written for another endpoint
     #[arg(long)]
     pub(crate) force: bool,
 }

@@ -60,7 +60,7 @@ impl Follower {
         {
             return Ok(namespace.clone());
         }
-        let mounts = Arc::new(Mounts::new(meta.clone(), self.under_stores.clone()));
+        let mounts = Arc::new(Mounts::new(meta.clone(), self.under_stores.clone(), false));
         let sync = Sync::of_follower(
             meta.clone(),
             self.proposer.clone(),

@@ -82,6 +82,8 @@ pub(crate) struct MasterContext {
     pub(crate) opened: Vec<Opened>,
     /// Opens the under stores of other mounts.
     pub(crate) under_stores: OpenUnderStore,
+    /// Its configuration names no other master.
+    pub(crate) is_alone: bool,
     /// A lock session expires after this long without a call.
     pub(crate) lock_timeout: Duration,
     pub(crate) metrics: Arc<Metrics>,
@@ -128,7 +130,7 @@ impl MasterContext {
             tracing::warn!("{loss}; see docs/operate/backup.md");
         }
         let first_ino = meta.next_ino()?;
-        let mounts = Mounts::new(meta.clone(), self.under_stores.clone());
+        let mounts = Mounts::new(meta.clone(), self.under_stores.clone(), self.is_alone);
         let delayed = mounts.reconcile(&**proposer, self.opened.clone()).await?;
         let mounts = Arc::new(mounts);
         let shutdown = self.shutdown.part();

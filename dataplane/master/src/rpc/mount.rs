@@ -21,7 +21,8 @@ pub(super) async fn mount(
             // Or a new leader would not know which workers still have the old settings.
             term.settled().await;
         }
-        if old.spec.is_writable() && (old.spec.uri != spec.uri || !spec.is_writable()) {
+        let is_replaced = old.spec.uri != spec.uri || term.mounts.changes_service(&spec);
+        if old.spec.is_writable() && (is_replaced || !spec.is_writable()) {
             require_clean(&term.stores, &path).await?;
         }
         if old.spec.secondary() != spec.secondary() {

@@ -217,7 +217,7 @@ impl Cluster {
         });
         let start = Start {
             meta: self.meta(),
-            mounts: Arc::new(Mounts::new(self.meta(), self.open.clone())),
+            mounts: Arc::new(Mounts::new(self.meta(), self.open.clone(), false)),
             journal: ports.clone(),
             workers: self.fleet.clone(),
             metrics: Arc::default(),

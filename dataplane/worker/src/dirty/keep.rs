@@ -55,6 +55,7 @@ impl Dirty {
         row.since_ns = keep.since_ns;
         row.is_clean = false;
         row.mount_path.clone_from(&spec.path);
+        mounted.service_of(&spec.uri).clone_into(&mut row.service);
         (row.uri, row.file, row.is_durable) =
             (spec.uri.clone(), Some(keep.record.into()), keep.is_durable);
         {

@@ -126,7 +126,8 @@ impl Dirty {
                 .values()
                 .find(|entry| entry.mount() == lost)?
                 .row;
-            self.drafts.writable_mount(&row.uri, &row.mount_path)
+            self.drafts
+                .writable_mount(&row.uri, &row.service, &row.mount_path)
         };
         if self.drafts.present(lost) == present || described() == Some(present) {
             return Ok(());
@@ -249,12 +250,16 @@ impl Dirty {
         let mut drafts = Vec::new();
         let mut elsewhere = BTreeMap::<&str, usize>::new();
         for entry in &entries {
-            let Some((mount, path)) = self.mounted_again(&entry.row.uri, entry.mount()) else {
-                if entry.row.uri == MountSpec::SCRATCH {
+            let PendingFile { uri, service, .. } = &entry.row;
+            let Some((mount, path)) = self.mounted_again(uri, service, entry.mount()) else {
+                if uri == MountSpec::SCRATCH {
                     self.set_aside(entry, "its scratch mount was removed", false)
                         .await?;
+                } else if self.mounted_again(uri, "", entry.mount()).is_some() {
+                    let why = format!("it was written for {uri} on another service, {service}");
+                    self.set_aside(entry, &why, false).await?;
                 } else {
-                    *elsewhere.entry(&entry.row.uri).or_default() += 1;
+                    *elsewhere.entry(uri).or_default() += 1;
                 }
                 continue;
             };
@@ -286,12 +291,18 @@ impl Dirty {
     }
 
     /// The mount that clients can change, and its path. That of an under store may have got another number since `before`.
-    fn mounted_again(&self, uri: &str, before: MountId) -> Option<(MountId, String)> {
+    fn mounted_again(
+        &self,
+        uri: &str,
+        service: &str,
+        before: MountId,
+    ) -> Option<(MountId, String)> {
         let view = self.sources.view();
         let mounts = view.mounts.iter();
         let mut mounts = mounts.filter(|(id, mounted)| {
             let spec = mounted.spec();
-            spec.has_store(uri) && (spec.is_writable() || (spec.is_scratch() && **id == before))
+            mounted.has_store(uri, service)
+                && (spec.is_writable() || (spec.is_scratch() && **id == before))
         });
         let first = mounts.clone().next();
         let found = mounts.find(|(id, _)| **id == before).or(first)?;

@@ -98,7 +98,7 @@ impl Recovery {
         let view = self.engine.sources.view();
         view.mounts
             .get(&self.engine.drafts.present(entry.mount()))
-            .is_none_or(|mounted| !mounted.spec().has_store(&entry.row.uri))
+            .is_none_or(|mounted| !mounted.has_store(&entry.row.uri, &entry.row.service))
     }
 
     async fn check_origin(&self, origin: u64, replicas: Vec<Entry>) {
@@ -264,7 +264,7 @@ impl Recovery {
         };
         self.engine
             .drafts
-            .writable_mount(uri, path)
+            .writable_mount(uri, &orphan.row.service, path)
             .map(Some)
             .ok_or_else(missing)
     }

@@ -62,9 +62,13 @@ impl Dirty {
             .mounts
             .get(&self.drafts.present(MountId(file.mount)))
             .cloned();
-        let (uri, mount_path) = match (dirty, mounted) {
-            (Some(dirty), _) => (dirty.row.uri, dirty.row.mount_path),
-            (None, Some(mounted)) => (mounted.spec().uri.clone(), mounted.spec().path.clone()),
+        let (uri, service, mount_path) = match (dirty, mounted) {
+            (Some(dirty), _) => (dirty.row.uri, dirty.row.service, dirty.row.mount_path),
+            (None, Some(mounted)) => {
+                let spec = mounted.spec();
+                let service = mounted.service_of(&spec.uri).to_owned();
+                (spec.uri.clone(), service, spec.path.clone())
+            }
             (None, None) => Default::default(),
         };
         let record = UnsentRecord {
@@ -73,6 +77,7 @@ impl Dirty {
             uri,
             mount_path,
             is_damaged,
+            service,
         };
         let store = self.store.clone();
         let rescue = move || store.unsent.keep(&content, &name, &record.encode_to_vec());
@@ -143,6 +148,7 @@ impl UnsentService {
             uri,
             mount_path,
             is_damaged,
+            service,
             ..
         } = record_of(&unsent);
         let refused = |why: &str| {
@@ -160,10 +166,19 @@ impl UnsentService {
             .filter(|_| !mount_path.is_empty())
             .and_then(DraftRecord::read);
         let file = file.ok_or_else(|| refused("its destination is unknown"))?;
-        let mount = self.engine.drafts.writable_mount(&uri, &mount_path);
-        let mount = mount.ok_or_else(|| {
+        let mount_on = |service| {
+            self.engine
+                .drafts
+                .writable_mount(&uri, service, &mount_path)
+        };
+        let any = mount_on("").ok_or_else(|| {
             refused(&format!(
                 "first mount its under store for writing at {mount_path} again"
+            ))
+        })?;
+        let mount = mount_on(&service).or(force.then_some(any)).ok_or_else(|| {
+            refused(&format!(
+                "it was written for another service: mount {uri} of {service} again, or use --force"
             ))
         })?;
         // The upload would count as one of that file, and could replace its contents.

@@ -3,6 +3,7 @@
 use forebay_client::Master;
 use forebay_proto::v1::LostRequest;
 use forebay_types::{MountId, ShownMount};
+use forebay_ufs::StoreId;
 use parking_lot::Mutex;
 use std::{collections::HashMap, time::Duration};
 use tokio::time::timeout;
@@ -10,8 +11,9 @@ use tokio::time::timeout;
 /// How long a new topology waits for the leader's answer.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The primary store and the path of each.
 #[derive(Debug, Default)]
-pub(crate) struct LostMounts(Mutex<HashMap<MountId, ShownMount>>);
+pub(crate) struct LostMounts(Mutex<HashMap<MountId, (StoreId, String)>>);
 
 impl LostMounts {
     /// Remembers a mount that has left the topology, unless it was unmounted.
@@ -21,11 +23,12 @@ impl LostMounts {
             && let Ok(Ok(answer)) = timeout(TIMEOUT, client.lost(LostRequest { mount: id.0 })).await
             && answer.get_ref().is_lost
         {
-            self.0.lock().insert(id, spec.clone());
+            let store = StoreId::of(spec).swap_remove(0);
+            self.0.lock().insert(id, (store, spec.path.clone()));
         }
     }
 
-    pub(super) fn get(&self, id: MountId) -> Option<ShownMount> {
+    pub(super) fn get(&self, id: MountId) -> Option<(StoreId, String)> {
         self.0.lock().get(&id).cloned()
     }
 }

@@ -65,17 +65,18 @@ impl Drafts {
     }
 
     /// The present number of a mount. At another path, the same URI may be the bucket of another tenant.
-    pub(crate) fn writable_mount(&self, uri: &str, path: &str) -> Option<MountId> {
+    pub(crate) fn writable_mount(&self, uri: &str, service: &str, path: &str) -> Option<MountId> {
         self.sources.view().mounts.iter().find_map(|(id, mounted)| {
             let spec = mounted.spec();
-            (spec.has_store(uri) && spec.path == path && spec.is_writable()).then_some(*id)
+            (mounted.has_store(uri, service) && spec.path == path && spec.is_writable())
+                .then_some(*id)
         })
     }
 
     /// The mount itself, or the one that replaces it since the masters lost it.
     pub(crate) fn present(&self, mount: MountId) -> MountId {
         let lost = self.lost_mounts.get(mount);
-        lost.and_then(|spec| self.writable_mount(&spec.uri, &spec.path))
+        lost.and_then(|(store, path)| self.writable_mount(&store.uri, &store.service, &path))
             .unwrap_or(mount)
     }
 

@@ -96,6 +96,7 @@ impl Replicas {
                 holders: Vec::new(),
                 patches: Vec::new(),
                 mount_path: mounted.spec().path.clone(),
+                service: mounted.service_of(&row.uri).to_owned(),
                 ..row
             },
             mount,

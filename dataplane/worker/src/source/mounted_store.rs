@@ -5,7 +5,7 @@ use crate::activity::Activity;
 use forebay_client::{Error, Master, Result};
 use forebay_proto::v1::CredentialsRequest;
 use forebay_types::{Code, LiveFiles, MountId, Sealed, SealedId, ShownMount, error::chain};
-use forebay_ufs::{UnderStore, UnderStores};
+use forebay_ufs::{StoreId, UnderStore, UnderStores};
 use futures::{
     FutureExt,
     future::{BoxFuture, Shared},
@@ -34,6 +34,7 @@ pub struct MountedStore {
     pub(crate) generation: u64,
     pub(crate) live: LiveFiles,
     spec: ShownMount,
+    stores: Vec<StoreId>,
     open: OpenStore,
     attempt: Mutex<Option<Attempt>>,
 }
@@ -53,6 +54,7 @@ impl MountedStore {
             id,
             generation: forebay_ufs::generation(&spec),
             live: LiveFiles::of(&spec).unwrap_or_default(),
+            stores: StoreId::of(&spec),
             spec,
             open,
             attempt: Mutex::default(),
@@ -62,6 +64,17 @@ impl MountedStore {
     /// The entry in the mount table.
     pub(crate) fn spec(&self) -> &ShownMount {
         &self.spec
+    }
+
+    /// The service of its first store with this URI.
+    pub(crate) fn service_of(&self, uri: &str) -> &str {
+        let store = self.stores.iter().find(|store| store.uri == uri);
+        store.map_or("", |store| &store.service)
+    }
+
+    /// Whether one of its stores is the one that a file was written for.
+    pub(crate) fn has_store(&self, uri: &str, service: &str) -> bool {
+        self.stores.iter().any(|store| store.is(uri, service))
     }
 
     /// `Stale`: the masters have newer settings.

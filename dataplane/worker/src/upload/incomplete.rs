@@ -146,7 +146,9 @@ impl Uploads {
                     .collect()
             };
             for (path, record) in self.disk.blocking(find).await {
-                let Some(mount) = self.drafts.writable_mount(&record.uri, &record.mount_path)
+                let Some(mount) = self
+                    .drafts
+                    .writable_mount(&record.uri, "", &record.mount_path)
                 else {
                     continue;
                 };

@@ -105,8 +105,12 @@ impl Wanted {
 
     /// Whether a row has the same stores, and the same name of a frozen list.
     pub fn shows_files_of(&self, row: &Row) -> bool {
+        self.has_stores_of(row) && self.options.get(FROZEN) == row.options.get(FROZEN)
+    }
+
+    fn has_stores_of(&self, row: &Row) -> bool {
         let is_same = |option: &&str| self.options.get(*option) == row.options.get(*option);
-        self.uri == row.uri && [SECONDARY, FROZEN].iter().all(is_same)
+        self.uri == row.uri && [SECONDARY, "endpoint", "account"].iter().all(is_same)
     }
 
     /// A restored backup may have an earlier one.
@@ -245,7 +249,7 @@ impl Verdict {
         };
         Verdict {
             standing,
-            readable: uri.is_some() && (in_use || uri == Some(&wanted.uri) && !has_other_secondary),
+            readable: row.is_some_and(|row| in_use || wanted.has_stores_of(row)),
             has_other_secondary,
             effect,
             former: former.cloned(),

@@ -45,7 +45,19 @@ mod shared_key;
 pub(crate) static DESCRIPTOR: Descriptor = Descriptor {
     spec: &forebay_ufs_spec::azure::STORE,
     open,
+    service: Some(service_url),
 };
+
+fn account(options: &Options, environment: &Context) -> Option<String> {
+    let given = options.text("account");
+    given.or_else(|| variable(environment, "AZURE_STORAGE_ACCOUNT_NAME"))
+}
+
+fn service_url(options: &Options, environment: &Context) -> Option<String> {
+    let of_account = |name| format!("https://{name}.blob.core.windows.net");
+    let given = options.text("endpoint");
+    given.or_else(|| account(options, environment).map(of_account))
+}
 
 const VERSION: HeaderName = HeaderName::from_static("x-ms-version");
 
@@ -61,20 +73,13 @@ fn open(
         Some(given) => environment::of_mount(location.store, options, given)?,
         None => environment::of_process(),
     };
-    let account = options.text("account");
-    let account = account.or_else(|| variable(&environment, "AZURE_STORAGE_ACCOUNT_NAME"));
+    let account = account(options, &environment);
     let no_account = || {
         let text =
             "the storage account is missing: set the option account or AZURE_STORAGE_ACCOUNT_NAME";
         Error::new(Code::InvalidArgument, text)
     };
-    let endpoint = match (options.text("endpoint"), &account) {
-        (Some(url), _) => endpoint::parse(&url)?,
-        (None, Some(account)) => {
-            endpoint::parse(&format!("https://{account}.blob.core.windows.net"))?
-        }
-        (None, None) => return Err(no_account()),
-    };
+    let endpoint = endpoint::parse(&service_url(options, &environment).ok_or_else(no_account)?)?;
     let token = credentials.and_then(Credentials::token);
     let remedy = match (token, variable(&environment, CLIENT_SECRET.name)) {
         (Some(_), _) => FEDERATION_REMEDY,

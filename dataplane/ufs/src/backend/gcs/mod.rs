@@ -45,7 +45,13 @@ mod pubsub;
 pub(crate) static DESCRIPTOR: Descriptor = Descriptor {
     spec: &forebay_ufs_spec::gcs::STORE,
     open,
+    service: Some(|options, _| Some(url(options))),
 };
+
+fn url(options: &Options) -> String {
+    let given = options.text("endpoint");
+    given.unwrap_or_else(|| "https://storage.googleapis.com".to_owned())
+}
 
 const READ_ONLY: &str = "https://www.googleapis.com/auth/devstorage.read_only";
 const READ_WRITE: &str = "https://www.googleapis.com/auth/devstorage.read_write";
@@ -95,9 +101,7 @@ fn open(
             ),
         })
     };
-    let url = options.text("endpoint");
-    let url = url.as_deref().unwrap_or("https://storage.googleapis.com");
-    let endpoint = endpoint::parse(url)?.bucket(&location.authority, true);
+    let endpoint = endpoint::parse(&url(options))?.bucket(&location.authority, true);
     let network = Network::of(options, credentials, None)?;
     let open_queue = |name| {
         let signer = signer_for(pubsub::OAUTH_SCOPE);

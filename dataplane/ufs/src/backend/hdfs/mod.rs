@@ -29,6 +29,7 @@ mod writer;
 pub(crate) static DESCRIPTOR: Descriptor = Descriptor {
     spec: &forebay_ufs_spec::hdfs::STORE,
     open,
+    service: None,
 };
 
 fn open(

@@ -22,7 +22,11 @@ mod session;
 mod store;
 mod token;
 
-pub(crate) static DESCRIPTOR: Descriptor = Descriptor { spec: &STORE, open };
+pub(crate) static DESCRIPTOR: Descriptor = Descriptor {
+    spec: &STORE,
+    open,
+    service: None,
+};
 
 fn open(
     location: &Location,

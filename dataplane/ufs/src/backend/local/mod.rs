@@ -39,11 +39,13 @@ pub use version::{is_of_directory, is_touched};
 pub(crate) static DESCRIPTOR: Descriptor = Descriptor {
     spec: &forebay_ufs_spec::local::STORE,
     open,
+    service: None,
 };
 
 pub(crate) static CLAIM_DESCRIPTOR: Descriptor = Descriptor {
     spec: &claim::STORE,
     open: open_claim,
+    service: None,
 };
 
 fn open_claim(

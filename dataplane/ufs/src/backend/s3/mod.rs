@@ -34,6 +34,7 @@ mod sqs;
 pub(crate) static DESCRIPTOR: Descriptor = Descriptor {
     spec: &forebay_ufs_spec::s3::STORE,
     open,
+    service: Some(service_url),
 };
 
 fn open(
@@ -58,6 +59,21 @@ fn open(
         list_parallel,
         queue,
     ))
+}
+
+/// `None`: Amazon's service.
+fn custom_url(options: &Options, environment: &Context, profile: &Profile) -> Option<String> {
+    options
+        .text("endpoint")
+        .or_else(|| environment::variable(environment, "AWS_ENDPOINT_URL_S3"))
+        .or_else(|| Some(profile.endpoint_url()?.to_owned()))
+        .filter(|url| !url.is_empty())
+}
+
+fn service_url(options: &Options, environment: &Context) -> Option<String> {
+    let profile = load_profile(options.text("profile").as_deref(), environment).ok()?;
+    let url = custom_url(options, environment, &profile);
+    url.or_else(|| Some("https://s3.amazonaws.com".to_owned()))
 }
 
 /// Where a bucket is, and what requests to it need.
@@ -91,11 +107,7 @@ impl Service {
             .filter(|region| !region.is_empty())
             .unwrap_or_else(|| "us-east-1".to_owned());
         check_region(&region)?;
-        let url = options
-            .text("endpoint")
-            .or_else(|| variable("AWS_ENDPOINT_URL_S3"))
-            .or_else(|| Some(profile.endpoint_url()?.to_owned()))
-            .filter(|url| !url.is_empty());
+        let url = custom_url(options, &environment, &profile);
         if location.authority.ends_with("--x-s3")
             && url.as_ref().is_none_or(|url| url.contains("s3express"))
         {
