@@ -24,6 +24,7 @@ pub struct LocalFile {
     pub file: Arc<File>,
     /// All pages are cached and verified: the descriptor may be passed to the kernel.
     pub whole: bool,
+    pub mount: MountId,
 }
 
 /// How a reader gets a file.

@@ -48,6 +48,7 @@ mod listings;
 mod names;
 mod naming;
 mod outage;
+mod readable;
 mod refresh_ahead;
 pub(super) mod renames;
 mod renewals;
@@ -61,6 +62,7 @@ mod walks;
 
 pub use freshness::Asker;
 pub(crate) use listings::ranges::{Compared, Request};
+pub use readable::Readable;
 pub(crate) use strict::Call;
 
 /// How long an answer may be cached that could not be compared with the under store.
@@ -89,6 +91,7 @@ pub struct Sync {
     comparisons: Arc<Comparisons>,
     failures: Arc<DirectoryFailures>,
     outages: Arc<Outages>,
+    probes: Arc<readable::Probes>,
     locks: Arc<DirectoryLocks>,
     shutdown: Shutdown,
     /// A follower asks no under store: whatever needs one fails with `NotLeader`.
@@ -143,6 +146,7 @@ impl Sync {
             comparisons,
             failures,
             outages,
+            probes: Arc::default(),
             locks,
             shutdown: shutdown.clone(),
             is_leader: true,

@@ -14,6 +14,8 @@ pub struct Error {
     /// The cause, if a library returned one.
     #[source]
     pub source: Option<Arc<dyn std::error::Error + Send + Sync>>,
+    /// The store itself has refused these credentials: it is no expiry, clock skew or failure of a token service.
+    pub is_denial: bool,
 }
 
 impl Error {
@@ -27,6 +29,7 @@ impl Error {
             code,
             message: message.into(),
             source: Some(Arc::new(source)),
+            is_denial: false,
         }
     }
 
@@ -36,6 +39,7 @@ impl Error {
             code,
             message: message.into(),
             source: None,
+            is_denial: false,
         }
     }
 

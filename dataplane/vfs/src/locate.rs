@@ -17,6 +17,14 @@ pub struct Located {
     pub cached: Option<LocalFile>,
 }
 
+impl Located {
+    fn whole(mut file: FileRef, cached: LocalFile) -> Located {
+        file.mount = cached.mount;
+        let cached = Some(cached);
+        Located { file, cached }
+    }
+}
+
 impl Vfs {
     /// Finds out what names the bytes of a file: from the node if it has the file whole, or else from the masters.
     pub async fn locate(&self, ino: Ino, already_open: bool) -> Result<Located> {
@@ -52,10 +60,7 @@ impl Vfs {
             local.release(cached.lease);
             return None;
         }
-        Some(Located {
-            file,
-            cached: Some(cached),
-        })
+        Some(Located::whole(file, cached))
     }
 
     /// A file that the node has whole, while no master can be asked for it; never resolves otherwise.
@@ -71,10 +76,7 @@ impl Vfs {
         };
         loop {
             match local.open(&file).await {
-                Ok(cached) if cached.whole => {
-                    let cached = Some(cached);
-                    return Located { file, cached };
-                }
+                Ok(cached) if cached.whole => return Located::whole(file, cached),
                 Ok(cached) => local.release(cached.lease),
                 // The worker may be starting again.
                 Err(error) if error.code.is_transient() => {}

@@ -267,8 +267,16 @@ impl Vfs {
         ino: Ino,
         already_open: bool,
     ) -> Result<OpenFile> {
-        let (vfs, handle) = (self.clone(), Some(self.open(ino, already_open).await?));
-        Ok(OpenFile { vfs, handle })
+        let opened = OpenFile {
+            vfs: self.clone(),
+            handle: Some(self.open(ino, already_open).await?),
+        };
+        if !already_open {
+            self.namespace
+                .require_readable(opened.handle().file())
+                .await?;
+        }
+        Ok(opened)
     }
 
     /// Opens a file, and makes sure that it was not replaced before. A small file is whole then, if the cache can take it.
@@ -295,6 +303,7 @@ impl Vfs {
     /// that is about to open the file can look its path up again.
     pub async fn confirm(&self, handle: &ReadHandle) -> Result<()> {
         let file = handle.file();
+        self.namespace.require_readable(file).await?;
         // Others have read it since it was opened first.
         if let (Source::Cached { whole, .. }, Some(local)) = (handle.source(), &self.local)
             && !whole.load(Ordering::Relaxed)

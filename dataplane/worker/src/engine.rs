@@ -135,8 +135,12 @@ impl Engine {
             let lease =
                 self.leases
                     .insert(LeasedFile::new(None, file_ref.clone(), owner, None, None));
-            let whole = true;
-            return Ok(LocalFile { lease, file, whole });
+            return Ok(LocalFile {
+                lease,
+                file,
+                whole: true,
+                mount: file_ref.mount,
+            });
         }
         let original = self.cached_original(file_ref);
         let file_ref = original.as_ref().unwrap_or(file_ref);
@@ -199,6 +203,7 @@ impl Engine {
             lease,
             file: descriptor,
             whole,
+            mount: file_ref.mount,
         })
     }
 

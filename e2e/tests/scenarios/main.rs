@@ -42,6 +42,7 @@ mod quota;
 mod reading;
 mod releases;
 mod renames;
+mod revoked;
 mod scratch;
 mod snapshots;
 mod sources;

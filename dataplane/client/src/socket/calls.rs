@@ -152,7 +152,6 @@ impl LocalWorker for SocketWorker {
             is_modified: keep.is_modified,
             changes: keep.changes.map(Into::into),
             since_ns: keep.since_ns,
-            ..LocalKeep::default()
         });
         Ok(self.call_again(call, Some(&content)).await?.0.is_kept)
     }
@@ -347,6 +346,7 @@ impl SocketWorker {
             lease,
             file: Arc::new(File::from(fd)),
             whole: response.whole,
+            mount: MountId(response.mount),
         }))
     }
 }

@@ -470,6 +470,13 @@ impl Metadata for FakeMaster {
         Err(status(Code::Unsupported, "not needed"))
     }
 
+    async fn readable(&self, _: Request<v1::ReadableRequest>) -> Answer<v1::ReadableResponse> {
+        Ok(Response::new(v1::ReadableResponse {
+            lease_ms: 60_000,
+            denial: String::new(),
+        }))
+    }
+
     async fn behavior(&self, _: Request<v1::BehaviorRequest>) -> Answer<v1::BehaviorResponse> {
         Err(status(Code::Unsupported, "not needed"))
     }

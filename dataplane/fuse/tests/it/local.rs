@@ -172,6 +172,7 @@ impl LocalWorker for FakeLocal {
             lease,
             file: content,
             whole,
+            mount: file.mount,
         })
     }
 

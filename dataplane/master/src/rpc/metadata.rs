@@ -21,6 +21,7 @@ use crate::{
 };
 use forebay_client::compat;
 use forebay_meta::{Command, Reply};
+use forebay_namespace::sync::Readable;
 use forebay_namespace::{
     change::Earlier, error::Error, paths::join, ports::Journal as _, stores::max_file_size,
     tree::unknown,
@@ -295,6 +296,22 @@ impl Metadata for MetadataService {
             limits_retries: options.keys().any(|key| Side::of(key).1 == RETRIES),
             is_throttled: term.workers().is_throttled(id),
         }))
+    }
+
+    async fn readable(
+        &self,
+        request: Request<v1::ReadableRequest>,
+    ) -> Result<Response<v1::ReadableResponse>, Status> {
+        self.metrics.call("Readable");
+        let ino = Ino(request.get_ref().ino);
+        let term = self.leadership.confirmed_term().await?;
+        self.admit(node_of(&request), ino).await?;
+        let mut answer = v1::ReadableResponse::default();
+        match term.namespace.sync().readable(ino).await? {
+            Readable::For(lease) => answer.lease_ms = super::millis(lease),
+            Readable::Denied(why) => answer.denial = why,
+        }
+        Ok(Response::new(answer))
     }
 
     async fn report_stale(

@@ -12,6 +12,7 @@ use crate::{
     retry::Failure,
 };
 use async_trait::async_trait;
+use forebay_types::Code;
 use std::sync::Arc;
 
 /// The requests, listings and errors of a service.
@@ -75,7 +76,8 @@ pub(crate) fn failure(protocol: &dyn Protocol, refusal: &Refusal<'_>) -> Failure
     let (code, retry, why) = particular.unwrap_or_else(|| refusal.explain(permissions));
     let verb = refusal.operation.verb();
     let message = format!("cannot {verb} {}: {why}", refusal.uri);
-    let error = Error::new(code, message);
+    let mut error = Error::new(code, message);
+    error.is_denial = code == Code::PermissionDenied && refusal.is_denial();
     Failure { error, retry }
 }
 

@@ -58,6 +58,21 @@ impl Refusal<'_> {
         }
     }
 
+    /// Whether it forbids the request for another reason than time. Expired tokens of Google and Azure get 401.
+    pub(crate) fn is_denial(&self) -> bool {
+        const CODES: [&str; 4] = [
+            "ExpiredToken",
+            "ExpiredTokenException",
+            "TokenRefreshRequired",
+            "RequestTimeTooSkewed",
+        ];
+        const AZURE_DETAILS: [&str; 3] = ["date header", "time frame", "expiry time"];
+        let is_said = |words: &&str| self.document.detail.contains(words);
+        self.status == StatusCode::FORBIDDEN
+            && !CODES.contains(&self.code())
+            && !AZURE_DETAILS.iter().any(is_said)
+    }
+
     /// The server's own words, on one line.
     pub(crate) fn server_message(&self) -> String {
         let status = self.status.as_u16();
@@ -152,4 +167,44 @@ impl Refusal<'_> {
 pub(crate) fn archived() -> Explanation {
     let why = "the object is archived: restore it first";
     (Code::Unsupported, Retry::Never, why.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::object::xml::error_document;
+
+    #[test]
+    fn expiry_and_clock_skew_are_no_denial() {
+        for (status, code, detail, expected) in [
+            (403, "AccessDenied", "", true),
+            (403, "InvalidAccessKeyId", "", true),
+            (
+                403,
+                "AuthenticationFailed",
+                "Signature did not match.",
+                true,
+            ),
+            (
+                403,
+                "AuthenticationFailed",
+                "Request date header too old",
+                false,
+            ),
+            (403, "RequestTimeTooSkewed", "", false),
+            (403, "ExpiredToken", "", false),
+            (401, "AuthenticationRequired", "", false),
+        ] {
+            let detail = format!("<AuthenticationErrorDetail>{detail}</AuthenticationErrorDetail>");
+            let document = format!("<Error><Code>{code}</Code>{detail}</Error>");
+            let refusal = Refusal {
+                operation: Operation::Read,
+                uri: "s3://b/k",
+                status: StatusCode::from_u16(status).unwrap(),
+                headers: &HeaderMap::new(),
+                document: error_document(document.as_bytes()),
+            };
+            assert_eq!(refusal.is_denial(), expected, "{document}");
+        }
+    }
 }

@@ -83,6 +83,8 @@ pub(super) fn decode(key: &mut Bytes) {
 pub(crate) struct ErrorDocument {
     pub(crate) code: String,
     pub(crate) message: String,
+    /// Why Azure could not authenticate the request.
+    pub(crate) detail: String,
     /// The region that would be right.
     pub(crate) region: Option<String>,
 }
@@ -179,6 +181,7 @@ enum ErrorTag {
     Error,
     Code,
     Message,
+    Detail,
     Region,
     Other,
 }
@@ -189,6 +192,7 @@ impl ErrorTag {
             b"Error" => ErrorTag::Error,
             b"Code" => ErrorTag::Code,
             b"Message" => ErrorTag::Message,
+            b"AuthenticationErrorDetail" => ErrorTag::Detail,
             b"Region" => ErrorTag::Region,
             _ => ErrorTag::Other,
         }
@@ -202,6 +206,7 @@ pub(crate) fn error_document(document: &[u8]) -> ErrorDocument {
         match path {
             [ErrorTag::Error, ErrorTag::Code] => error.code = std::mem::take(text),
             [ErrorTag::Error, ErrorTag::Message] => error.message = std::mem::take(text),
+            [ErrorTag::Error, ErrorTag::Detail] => error.detail = std::mem::take(text),
             [ErrorTag::Error, ErrorTag::Region] => error.region = Some(std::mem::take(text)),
             _ => {}
         }

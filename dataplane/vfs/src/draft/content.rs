@@ -122,7 +122,15 @@ impl Draft {
         ino: Ino,
         original: &'a OnceCell<OpenFile>,
     ) -> Result<&'a OpenFile> {
-        let open = || Box::pin(self.context.vfs.open_file(ino, true));
+        let vfs = &self.context.vfs;
+        let open = || {
+            Box::pin(async {
+                let opened = vfs.open_file(ino, true).await?;
+                let file = opened.handle().file();
+                vfs.namespace().require_readable(file).await?;
+                Ok(opened)
+            })
+        };
         original.get_or_try_init(open).await
     }
 

@@ -20,6 +20,7 @@ mod leased;
 mod listing;
 mod progress;
 mod reachability;
+mod readable;
 mod strict;
 mod view;
 mod watch;

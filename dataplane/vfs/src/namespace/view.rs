@@ -8,6 +8,7 @@ use super::{
     listing::spill::Spills,
     progress::Progress,
     reachability::Reachability,
+    readable::Verdicts,
 };
 use bytes::Bytes;
 use forebay_client::{Master, Result};
@@ -41,6 +42,7 @@ pub(super) struct View {
     pub(super) progress: Progress,
     pub(super) leased: LeasedDirectories,
     pub(super) behaviors: Behaviors,
+    pub(super) verdicts: Verdicts,
     pub(super) spills: Spills,
     invalidations: broadcast::Sender<Invalidation>,
 }
@@ -50,6 +52,7 @@ impl View {
     pub(super) fn new(master: Master, cache_bytes: u64) -> View {
         View {
             behaviors: Behaviors::default(),
+            verdicts: Verdicts::default(),
             spills: Spills::default(),
             master,
             cache: MetaCache::new(cache_bytes),

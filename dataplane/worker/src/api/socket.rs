@@ -400,14 +400,15 @@ impl Connection {
     }
 }
 
-fn opened(LocalFile { lease, file, whole }: LocalFile) -> Answer {
+fn opened(local: LocalFile) -> Answer {
     (
         LocalResponse {
-            lease: lease.0,
-            whole,
+            lease: local.lease.0,
+            whole: local.whole,
+            mount: local.mount.0,
             ..LocalResponse::default()
         },
-        Some(file),
+        Some(local.file),
     )
 }
 

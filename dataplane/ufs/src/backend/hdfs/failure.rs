@@ -41,7 +41,11 @@ pub(super) fn failure(action: &str, error: &HdfsError) -> Failure {
         HdfsError::OperationFailed(text) if text == NO_GSSAPI => (Code::Unsupported, Retry::Never),
         _ => (Code::Internal, Retry::Never),
     };
-    let error = Error::new(code, format!("cannot {action}: {}", reason(error)));
+    let is_denial = matches!(error, HdfsError::RPCError(class, _) if class.ends_with(".AccessControlException"));
+    let error = Error {
+        is_denial,
+        ..Error::new(code, format!("cannot {action}: {}", reason(error)))
+    };
     Failure { error, retry }
 }
 

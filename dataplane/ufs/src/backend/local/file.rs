@@ -64,7 +64,10 @@ pub(crate) fn failed(what: &str, path: &Path, errno: Errno) -> Error {
         Errno::MFILE | Errno::NFILE | Errno::AGAIN | Errno::NOMEM => Code::Unavailable,
         _ => Code::Internal,
     };
-    Error::caused(code, format!("cannot {what} {}", path.display()), errno)
+    Error {
+        is_denial: errno == Errno::ACCESS,
+        ..Error::caused(code, format!("cannot {what} {}", path.display()), errno)
+    }
 }
 
 pub(crate) fn object(key: Vec<u8>, stat: &Stat) -> Object {

@@ -283,7 +283,7 @@ mod tests {
             document: ErrorDocument {
                 code: code.to_owned(),
                 message: "line\ntwo".to_owned(),
-                region: None,
+                ..ErrorDocument::default()
             },
         };
         failure(&protocol_of(""), &refusal)
