@@ -17,8 +17,10 @@ use std::sync::atomic::Ordering::Relaxed;
 /// Whether a published file is the version that a draft continues.
 fn is_base_of(draft: &DraftRecord, found: &Attr, file: &FileRef) -> bool {
     let own = match draft.attr.ino {
-        // A predecessor may have published it for the rename.
-        Ino(0) if draft.attr.serial == found.serial => found.ino,
+        // A predecessor may have published it for the rename. What others write to the file later has its serial, too.
+        Ino(0) if draft.attr.serial == found.serial && draft.attr.mtime_ns == found.mtime_ns => {
+            found.ino
+        }
         ino => ino,
     };
     file.id.ino == own || draft.stored.as_ref() == Some(&file.fingerprint)

@@ -2,10 +2,12 @@
 
 use super::{
     program::Program,
+    write_back::{RECOVERY, SOON},
     writing::{volume_at, writable_volume},
     *,
 };
 use crate::store::Store;
+use forebay_testkit::s3::{Effect, Fault, Op};
 
 pub(super) fn contents(dir: &Path) -> Vec<String> {
     let read = |name| fs::read_to_string(dir.join(name)).unwrap_or_default();
@@ -229,4 +231,38 @@ fn a_scratch_writer_follows_its_file_after_an_attempt_to_exchange_it() {
             names(at) == ["new"] && contents(at) == ["12"]
         });
     }
+}
+
+#[test]
+fn a_node_that_wakes_from_a_hang_spares_what_was_written_in_the_renamed_directory() {
+    let world = World::new();
+    let cluster = world.dir.path().join("pg");
+    let command = world.with_store("playground").arg(&cluster);
+    let command = command.args(["--masters=1", "--workers=2", "--mounts=2", "s3://data"]);
+    let playground = Playground::start(command.args(SOON).arg("--option=write=back")).unwrap();
+    let [here, there] = ["mount-0", "mount-1"].map(|name| cluster.join(name));
+    let signal_first_node = |signal| {
+        for role in ["fuse", "worker"] {
+            let pid = playground.role(role).next().unwrap().pid;
+            kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal).unwrap();
+        }
+    };
+    fs::create_dir(here.join("d")).unwrap();
+    let refusal = Fault::new(Effect::AccessDenied).on(Op::Put).below("d/f");
+    let refusal = world.server.inject(refusal);
+    fs::write(here.join("d/f"), "first").unwrap();
+    signal_first_node(Signal::STOP);
+    refusal.lift();
+    eventually("the holder stores it", RECOVERY, || {
+        there.join("d/f").exists()
+    });
+    fs::rename(there.join("d"), there.join("e")).unwrap();
+    fs::write(there.join("e/f"), "newer").unwrap();
+    let is_newer = || world.stored("e/f").is_some_and(|it| it == b"newer");
+    eventually("the newer version is stored", RECOVERY, is_newer);
+    signal_first_node(Signal::CONT);
+    eventually("the first node has uploaded", RECOVERY, || {
+        !is_newer() || names(&there.join("e")).len() == 2
+    });
+    assert_eq!(contents(&there.join("e")), ["newer", "first"]);
 }
