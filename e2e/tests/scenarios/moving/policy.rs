@@ -211,7 +211,7 @@ fn a_damaged_copy_never_replaces_its_source() {
         .inject(Fault::new(Effect::Corruption).below("a"));
     cluster.mount_both(&[THROUGH, MIGRATE, DELETE]);
     cluster.refuses("move /m", "could not be moved");
-    assert_eq!(cluster.old.keys(), ["a"]);
+    assert_eq!(cluster.old.get("a").unwrap(), b"the only copy");
     cluster.shows("m/a", "the only copy");
     fault.lift();
     eventually("a later run moves it", PATIENCE, || {

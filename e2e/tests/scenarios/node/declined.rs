@@ -2,6 +2,7 @@
 
 use super::{program::Program, writing::writable_volume, *};
 use forebay_testkit::http::get;
+use std::io::Write as _;
 
 const REASON: &str = "an old FUSE host has opened its files for writing";
 
@@ -15,10 +16,24 @@ fn nodes_file(keeper: &Running) -> PathBuf {
     paths.find(is_it).unwrap()
 }
 
+/// The only TCP port on which a process listens.
+fn listening_port(pid: u32) -> Option<u16> {
+    const LISTEN: &str = "0A";
+    let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).ok()?.flatten();
+    let own: Vec<_> = descriptors
+        .flat_map(|it| fs::read_link(it.path()))
+        .collect();
+    let sockets = fs::read_to_string("/proc/net/tcp").ok()?;
+    sockets.lines().find_map(|line| {
+        let fields: Vec<_> = line.split_whitespace().collect();
+        let is_own = own.contains(&format!("socket:[{}]", fields[9]).into());
+        let port = u16::from_str_radix(fields[1].split_once(':')?.1, 16).ok()?;
+        (is_own && fields[3] == LISTEN).then_some(port)
+    })
+}
+
 fn readiness(host: &Running) -> (String, String) {
-    let log = host.stderr();
-    let port = log.split("127.0.0.1:").last().unwrap();
-    let port: String = port.chars().take_while(char::is_ascii_digit).collect();
+    let port = listening_port(host.pid()).unwrap();
     get(&format!("127.0.0.1:{port}"), "/readyz").unwrap()
 }
 
@@ -30,7 +45,7 @@ fn the_running_host_serves_on_and_a_later_one_gets_the_open_file() {
     // As if the host had left no settings.
     let nodes = nodes_file(&node.keeper);
     let settings = fs::read(&nodes).unwrap();
-    fs::write(&nodes, "").unwrap();
+    let mut nodes = fs::File::create(nodes).unwrap();
 
     let config = node.world.dir.path().join("node.toml");
     let next = Forebay::new("node").unwrap().arg("--config").arg(config);
@@ -48,7 +63,7 @@ fn the_running_host_serves_on_and_a_later_one_gets_the_open_file() {
         "{status}: {why}"
     );
 
-    fs::write(&nodes, settings).unwrap();
+    nodes.write_all(&settings).unwrap();
     node.replace_host(true);
     program.run("file.write(b'c'); file.close()");
     assert_eq!(node.object("file").unwrap(), b"abc");
