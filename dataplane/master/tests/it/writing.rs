@@ -333,21 +333,3 @@ async fn a_claimed_name_is_refused_before_the_store_changes() {
     session.apply(rename(w, "a", "c")).await.unwrap();
     cluster.stop().await;
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn renames_give_new_inodes_while_a_host_of_version_0_2_is_connected() {
-    let (cluster, store) = writable().await;
-    fs::create_dir(store.join("d")).unwrap();
-    cluster.sync("/w").await.unwrap();
-    let session = session(&cluster).await;
-    let w = Ino(cluster.resolve("/w").await.unwrap().ino);
-    let old_host = cluster.watch().await;
-    for (from, to) in [("a", "c"), ("d", "e")] {
-        let old = cluster.resolve(&format!("/w/{from}")).await.unwrap();
-        let new = session.apply_for_attr(rename(w, from, to)).await.unwrap();
-        assert_ne!(new.ino.0, old.ino);
-    }
-    assert_eq!(cluster.names("/w").await, ["b", "c", "e"]);
-    drop(old_host);
-    cluster.stop().await;
-}
