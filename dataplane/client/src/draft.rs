@@ -6,7 +6,7 @@ use forebay_proto::{
     v1::DraftRow,
 };
 use forebay_types::{
-    Attr, Details, FileRef, Fingerprint, Ino, MountId, Name, SCRATCH_PREFIX, Xattrs,
+    AccessChange, Attr, Details, FileRef, Fingerprint, Ino, MountId, Name, SCRATCH_PREFIX, Xattrs,
 };
 
 /// A file that programs of this node write, as another process continues with it.
@@ -32,6 +32,10 @@ pub struct DraftRecord {
     pub maybe_stored: bool,
     /// The option `live` applies to it.
     pub is_live: bool,
+    /// A program has set its mode, which the under store gets with the content.
+    pub has_new_mode: bool,
+    /// A program has set its user or group, which the under store gets with the content.
+    pub has_new_owner: bool,
 }
 
 impl From<DraftRecord> for DraftRow {
@@ -49,6 +53,8 @@ impl From<DraftRecord> for DraftRow {
             conflict: record.conflict,
             maybe_stored: record.maybe_stored,
             live: record.is_live,
+            has_new_mode: record.has_new_mode,
+            has_new_owner: record.has_new_owner,
             ..DraftRow::default()
         }
     }
@@ -74,6 +80,8 @@ impl DraftRecord {
             conflict: false,
             maybe_stored: false,
             is_live: file.live.is_some(),
+            has_new_mode: false,
+            has_new_owner: false,
         }
     }
 
@@ -106,6 +114,18 @@ impl DraftRecord {
         details
     }
 
+    /// The mode and owner for an upload. A file that exists keeps those of the store, unless a program has set others: the
+    /// mount may show something else.
+    pub fn access_change(&self, is_new: bool) -> AccessChange {
+        let has_owner = is_new || self.has_new_owner;
+        AccessChange {
+            mode: (is_new || self.has_new_mode).then_some(self.attr.mode),
+            uid: has_owner.then_some(self.attr.uid),
+            gid: has_owner.then_some(self.attr.gid),
+            is_default_group: is_new && !self.has_new_owner,
+        }
+    }
+
     /// `None`: the row is damaged.
     pub fn read(row: DraftRow) -> Option<DraftRecord> {
         let place = match row.name {
@@ -123,6 +143,8 @@ impl DraftRecord {
             conflict: row.conflict,
             maybe_stored: row.maybe_stored,
             is_live: row.live,
+            has_new_mode: row.has_new_mode,
+            has_new_owner: row.has_new_owner,
         })
     }
 }

@@ -5,8 +5,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_proto::v1::{LocalPut, LocalPutAhead};
 use forebay_types::{
-    Address, Code, ContentId, FileId, FileRef, Fingerprint, MountId, Ranges, Tag, WorkerId,
-    object::Receipt,
+    AccessChange, Address, Code, ContentId, FileId, FileRef, Fingerprint, MountId, Ranges, Tag,
+    WorkerId, object::Receipt,
 };
 use rustix::fs::{FsWord, fstatfs};
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
@@ -66,6 +66,7 @@ pub struct Upload {
     pub is_streamed: bool,
     /// If known: the content differs from `replaces` only there, and in its size.
     pub edits: Option<Ranges>,
+    pub access: AccessChange,
 }
 
 /// What was written to a draft since the worker was last told.

@@ -2,7 +2,7 @@
 
 use crate::{Changes, Due, Homes, OwnedFile, Upload};
 use forebay_proto::v1::{ByteRanges, LocalChanges, LocalDue, LocalHomes, LocalUpload, local_due};
-use forebay_types::{ContentId, MountId, Ranges, WorkerId};
+use forebay_types::{AccessChange, ContentId, MountId, Ranges, WorkerId};
 
 /// Bytes of a failure that are sent. A packet has room for one of each commit that can run at the same time.
 const FAILURE: usize = 300;
@@ -15,6 +15,10 @@ impl From<Upload> for LocalUpload {
             replaces: to.replaces.map(Into::into),
             is_streamed: to.is_streamed,
             edits: to.edits.as_ref().map(to_wire),
+            mode: to.access.mode.map(Into::into),
+            uid: to.access.uid,
+            gid: to.access.gid,
+            is_default_group: to.access.is_default_group,
         }
     }
 }
@@ -27,6 +31,12 @@ impl From<LocalUpload> for Upload {
             replaces: upload.replaces.map(Into::into),
             is_streamed: upload.is_streamed,
             edits: upload.edits.as_ref().map(from_wire),
+            access: AccessChange {
+                mode: upload.mode.map(|mode| (mode & 0o7777) as u16),
+                uid: upload.uid,
+                gid: upload.gid,
+                is_default_group: upload.is_default_group,
+            },
         }
     }
 }

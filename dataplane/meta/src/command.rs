@@ -14,8 +14,8 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_types::{
-    AccessPolicy, Details, Fingerprint, Ino, Level, MountId, MountSpec, Name, Op, RequestId,
-    ScratchContent, SigningKey, object::Packed,
+    Access, AccessPolicy, Details, Fingerprint, Ino, Level, MountId, MountSpec, Name, Op,
+    RequestId, ScratchContent, SetAttr, SigningKey, object::Packed,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
@@ -248,6 +248,17 @@ pub enum Command {
         original: ScratchContent,
         copy: ScratchContent,
     },
+    /// Records the mode and owner that the under store reports for the top directory of a mount.
+    SetTopAccess { mount: MountId, access: Access },
+    /// An [`Op::SetAttr`] whose mode and owner the under store has got.
+    ChangedAccess {
+        ino: Ino,
+        set: SetAttr,
+        /// What the store reports now.
+        stored: Option<Access>,
+        /// The new fingerprint of the unchanged content of a file.
+        content: Option<Box<Fingerprint>>,
+    },
 }
 
 impl Command {
@@ -257,6 +268,7 @@ impl Command {
         match self {
             Command::Op(_)
             | Command::Made { .. }
+            | Command::ChangedAccess { .. }
             | Command::SetDetails { .. }
             | Command::Deletion { .. }
             | Command::Describe { .. }
@@ -272,6 +284,12 @@ impl Command {
     pub fn level(&self) -> Level {
         // No wildcard: a new command must name a level that no release has.
         match self {
+            Command::SetTopAccess { .. } | Command::ChangedAccess { .. } => Level::STORED_ACCESS,
+            Command::UpsertEntries { entries, .. } | Command::FinishSync { entries, .. }
+                if entries.iter().any(|entry| entry.kind.access().is_some()) =>
+            {
+                Level::STORED_ACCESS
+            }
             Command::StartListedWarmup { .. }
             | Command::MoveContent { .. }
             | Command::StartEra { .. }
@@ -317,6 +335,22 @@ impl Command {
             Command::RaiseLevel { level } => *level,
         }
     }
+
+    /// Drops what a comparison has found and a cluster at this level cannot record.
+    pub fn limit_to(&mut self, level: Level) {
+        match self {
+            _ if level >= Level::STORED_ACCESS => {}
+            Command::AsOf { command, .. } => command.limit_to(level),
+            Command::UpsertEntries { entries, .. } | Command::FinishSync { entries, .. } => {
+                for entry in entries {
+                    let (UfsKind::File { access, .. } | UfsKind::Directory { access, .. }) =
+                        &mut entry.kind;
+                    *access = None;
+                }
+            }
+            _ => {}
+        }
+    }
 }
 
 /// A name in the under store.
@@ -328,18 +362,87 @@ pub struct UfsEntry {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredUfsKind", into = "StoredUfsKind")]
 pub enum UfsKind {
     /// A key.
     File {
         fingerprint: Fingerprint,
         /// The modification time to show.
         mtime_ns: i64,
+        /// `None`: the store reports no mode and owner.
+        access: Option<Access>,
     },
     /// A common prefix.
     Directory {
         /// Of the folder marker or the directory, if known; else 0.
         mtime_ns: i64,
+        access: Option<Access>,
     },
+}
+
+impl UfsKind {
+    pub fn access(&self) -> Option<Access> {
+        let (UfsKind::File { access, .. } | UfsKind::Directory { access, .. }) = self;
+        *access
+    }
+}
+
+/// A [`UfsKind`] in the journal. The variants with a mode and owner need [`Level::STORED_ACCESS`].
+#[derive(Serialize, Deserialize)]
+enum StoredUfsKind {
+    File {
+        fingerprint: Fingerprint,
+        mtime_ns: i64,
+    },
+    Directory {
+        mtime_ns: i64,
+    },
+    OwnedFile(Fingerprint, i64, Access),
+    OwnedDirectory(i64, Access),
+}
+
+impl From<UfsKind> for StoredUfsKind {
+    fn from(kind: UfsKind) -> StoredUfsKind {
+        match kind {
+            UfsKind::File {
+                fingerprint,
+                mtime_ns,
+                access,
+            } => match access {
+                Some(access) => StoredUfsKind::OwnedFile(fingerprint, mtime_ns, access),
+                None => StoredUfsKind::File {
+                    fingerprint,
+                    mtime_ns,
+                },
+            },
+            UfsKind::Directory { mtime_ns, access } => match access {
+                Some(access) => StoredUfsKind::OwnedDirectory(mtime_ns, access),
+                None => StoredUfsKind::Directory { mtime_ns },
+            },
+        }
+    }
+}
+
+impl From<StoredUfsKind> for UfsKind {
+    fn from(stored: StoredUfsKind) -> UfsKind {
+        let file = |fingerprint, mtime_ns, access| UfsKind::File {
+            fingerprint,
+            mtime_ns,
+            access,
+        };
+        let directory = |mtime_ns, access| UfsKind::Directory { mtime_ns, access };
+        match stored {
+            StoredUfsKind::File {
+                fingerprint,
+                mtime_ns,
+            } => file(fingerprint, mtime_ns, None),
+            StoredUfsKind::OwnedFile(fingerprint, mtime_ns, access) => {
+                file(fingerprint, mtime_ns, Some(access))
+            }
+            StoredUfsKind::Directory { mtime_ns } => directory(mtime_ns, None),
+            StoredUfsKind::OwnedDirectory(mtime_ns, access) => directory(mtime_ns, Some(access)),
+        }
+    }
 }
 
 /// A key that a file system cannot show.

@@ -22,6 +22,7 @@ use tokio::{
     time::{Instant, sleep, timeout, timeout_at},
 };
 
+mod access;
 mod fixed;
 mod identity;
 mod opening;
@@ -294,6 +295,8 @@ impl Mounts {
             let may_freeze = !before.was_frozen || self.changes_service(&fixed);
             if let Reply::Mount(id) = self.put(journal, fixed, false, may_freeze).await? {
                 self.keep(&spec, store)?;
+                // A failure is retried and logged by `follow_access`.
+                let _ = self.update_access(journal, levels, id).await;
                 self.changed.notify_one();
                 return Ok(id);
             }

@@ -32,7 +32,7 @@ use forebay_types::{Ino, MountId, Name, SyncPolicy};
 use forebay_ufs::events::EventKind;
 use renewals::Renewals;
 use std::{future::Future, sync::Arc, time::Duration};
-use tokio::time::Instant;
+use tokio::{sync::OwnedRwLockWriteGuard, time::Instant};
 
 mod comparisons;
 mod context;
@@ -426,6 +426,11 @@ impl Sync {
     /// Keeps comparisons from removing a name of a directory and what is below, as long as the result lives.
     pub(super) fn begin_rename(&self, dir: &DirState, name: &Name) -> Arc<Renaming> {
         self.context.renames.begin(dir, name)
+    }
+
+    /// Keeps comparisons out of a directory while the result lives.
+    pub(super) async fn pause(&self, dir: Ino) -> OwnedRwLockWriteGuard<()> {
+        self.locks.take(dir).await
     }
 
     /// Has the comparisons of a mount start again when the result is dropped.

@@ -1,6 +1,6 @@
 //! The attributes of files and directories.
 
-use crate::{ContentVersion, Ino, Xattrs};
+use crate::{Access, ContentVersion, Ino, Xattrs};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -67,6 +67,14 @@ impl Attr {
             links: if kind == FileKind::Directory { 2 } else { 1 },
             special: None,
             has_xattrs: false,
+        }
+    }
+
+    pub fn access(&self) -> Access {
+        Access {
+            mode: self.mode,
+            uid: self.uid,
+            gid: self.gid,
         }
     }
 }

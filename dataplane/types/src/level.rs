@@ -21,8 +21,10 @@ impl Level {
     pub const DESCRIBED: Level = Level(2);
     /// The highest level of the previous release. Every leader raises its cluster to it.
     pub const FLOOR: Level = Level(3);
+    /// From here on, the tree has the modes and owners that directories and HDFS report.
+    pub const STORED_ACCESS: Level = Level(4);
     /// The highest level that this version knows.
-    pub const HIGHEST: Level = Level::FLOOR;
+    pub const HIGHEST: Level = Level::STORED_ACCESS;
 
     /// Why a process that knows only this level cannot run beside this version, and what to do.
     pub fn refuse_peer(self, peer: impl fmt::Display) -> Option<String> {

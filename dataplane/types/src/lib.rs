@@ -56,7 +56,7 @@ pub use lock::{
 pub use mount::{MountAccess, MountSpec, ShownMount, SyncPolicy};
 pub use moving::{MovePolicy, Side};
 pub use name::{Name, NameError};
-pub use op::{Access, Op, RequestId, SetAttr};
+pub use op::{Access, AccessChange, Op, RequestId, SetAttr};
 pub use page::{PAGE_SIZE, PageIndex};
 pub use policy::{AccessPolicy, Limits, NodePolicy, SigningKey, TenantLimits, Ticket};
 pub use principal::Principal;

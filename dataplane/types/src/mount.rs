@@ -1,7 +1,7 @@
 //! The mount table's vocabulary.
 
 use crate::{
-    Attr, FileKind, Quotas, Sealed, SealedId, Side, duration,
+    Access, Attr, FileKind, Quotas, Sealed, SealedId, Side, duration,
     mount_option::{
         CACHE_PREFIX, COMMIT, COPIES, DIR_MODE, FILE_MODE, FROZEN, GID, ISOLATED, LINKS,
         LINKS_COPY, LISTING, LIVE, LOCKS, LOCKS_CLUSTER, MARKERS, QUOTA, READERS, READERS_SNAPSHOT,
@@ -248,13 +248,21 @@ pub struct MountAccess {
 
 impl MountAccess {
     pub fn apply(&self, attr: &mut Attr) {
-        let mode = match attr.kind {
+        let Access { mode, uid, gid } = self.over(attr.access(), attr.kind);
+        (attr.mode, attr.uid, attr.gid) = (mode, uid, gid);
+    }
+
+    /// Replaces the parts of `access` that the options set.
+    pub fn over(&self, access: Access, kind: FileKind) -> Access {
+        let mode = match kind {
             FileKind::File => self.file_mode,
             FileKind::Directory => self.dir_mode,
         };
-        attr.mode = mode.unwrap_or(attr.mode);
-        attr.uid = self.uid.unwrap_or(attr.uid);
-        attr.gid = self.gid.unwrap_or(attr.gid);
+        Access {
+            mode: mode.unwrap_or(access.mode),
+            uid: self.uid.unwrap_or(access.uid),
+            gid: self.gid.unwrap_or(access.gid),
+        }
     }
 }
 

@@ -114,6 +114,39 @@ pub struct Access {
     pub gid: u32,
 }
 
+/// The mode and owner to write to an under store that has them. What is `None` stays as the store has it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AccessChange {
+    pub mode: Option<u16>,
+    pub uid: Option<u32>,
+    pub gid: Option<u32>,
+    /// No program has chosen `gid`, so a directory that passes on its own group takes precedence.
+    pub is_default_group: bool,
+}
+
+impl AccessChange {
+    /// For a new file or directory.
+    pub fn of_new(access: Access) -> AccessChange {
+        AccessChange {
+            mode: Some(access.mode),
+            uid: Some(access.uid),
+            gid: Some(access.gid),
+            is_default_group: true,
+        }
+    }
+}
+
+impl From<SetAttr> for AccessChange {
+    fn from(set: SetAttr) -> AccessChange {
+        AccessChange {
+            mode: set.mode,
+            uid: set.uid,
+            gid: set.gid,
+            is_default_group: false,
+        }
+    }
+}
+
 /// Attributes to set; those that are `None` stay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredSetAttr", into = "StoredSetAttr")]

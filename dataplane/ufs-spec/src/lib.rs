@@ -45,6 +45,17 @@ pub fn store_of(uri: &str) -> Option<&'static StoreSpec> {
     STORES.iter().copied().find(|store| store.scheme == scheme)
 }
 
+/// Whether the store at `uri` is a file system, which has directories, modes and owners.
+pub fn is_file_system(uri: &str) -> bool {
+    let schemes = [hdfs::STORE.scheme, local::STORE.scheme, claim::STORE.scheme];
+    store_of(uri).is_some_and(|store| schemes.contains(&store.scheme))
+}
+
+/// Whether a store of a mount is a file system.
+pub fn has_file_system(mount: &MountSpec) -> bool {
+    is_file_system(&mount.uri) || mount.secondary().is_some_and(is_file_system)
+}
+
 /// The declaration of an option of a mount, which may be one of its secondary store.
 pub fn option_of(mount: &MountSpec, key: &str) -> Option<&'static StoreOption> {
     let (side, key) = Side::of(key);

@@ -8,6 +8,7 @@
 //! Each under store is a folder of `backend/`, and its declaration is a file of the crate
 //! `forebay-ufs-spec`. `docs/internals/contributing.md` lists the steps to add one.
 
+mod access;
 mod address_filter;
 mod backend;
 pub mod conformance;
@@ -48,7 +49,8 @@ pub use same_bytes::has_same_bytes;
 pub use under_store::{Body, Depth, KeyRange, ListPage, Object, PageQuery, Requests, UnderStore};
 pub use union::{SecondariesInUse, Union, create_parent, secondary_id};
 pub use writer::{
-    Capabilities, Checksum, Completed, Content, CopySource, Deletion, LargePart, Leftovers, Limits,
-    ListedPart, ListedUpload, NewObject, PART_SIZE, PROBE_PREFIX, Part, PartContent, Precondition,
-    PropertiesFrom, Property, Relation, StoreWriter, Upload, writer_for_gateway, writer_of,
+    Capabilities, ChangedAccess, Checksum, Completed, Content, CopySource, Deletion, LargePart,
+    Leftovers, Limits, ListedPart, ListedUpload, NewObject, PART_SIZE, PROBE_PREFIX, Part,
+    PartContent, Precondition, PropertiesFrom, Property, Relation, StoreWriter, Upload,
+    writer_for_gateway, writer_of,
 };

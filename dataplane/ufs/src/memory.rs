@@ -97,6 +97,7 @@ impl Stored {
             key: Bytes::copy_from_slice(key),
             fingerprint: self.fingerprint(),
             mtime_ns: self.generation as i64 * 1_000_000_000,
+            access: None,
         }
     }
 

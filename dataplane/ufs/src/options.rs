@@ -39,6 +39,11 @@ impl Options {
         values.collect::<Result<_>>().map(Options)
     }
 
+    /// Whether an option has a value.
+    pub(crate) fn has(&self, key: &str) -> bool {
+        self.0[key].is_some()
+    }
+
     pub(crate) fn text(&self, key: &str) -> Option<String> {
         match &self.0[key] {
             Some(Value::Text(text)) => Some(text.clone()),

@@ -8,9 +8,9 @@ use crate::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_types::{Code, Fingerprint, Side};
+use forebay_types::{Access, Code, Fingerprint, Side};
 use futures::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
-use std::{any::Any, ops::Range, sync::Arc};
+use std::{any::Any, collections::BTreeMap, ops::Range, sync::Arc};
 
 /// An object of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +21,8 @@ pub struct Object {
     pub fingerprint: Fingerprint,
     /// Modification time for people, nanoseconds since the Unix epoch.
     pub mtime_ns: i64,
+    /// The mode and owner to show. `None`: the store has none, or its mount is one for pods.
+    pub access: Option<Access>,
 }
 
 /// A page of a listing. Pages of a parallel listing come in any order; the entries of one page are in
@@ -32,9 +34,17 @@ pub struct ListPage {
     pub objects: Vec<Object>,
     /// When a directory is listed: its subdirectories, as prefixes that end in `/`.
     pub prefixes: Vec<Bytes>,
+    /// The modes and owners of the subdirectories, by prefix, as in [`Object::access`].
+    pub access: BTreeMap<Bytes, Access>,
 }
 
 impl ListPage {
+    pub(crate) fn add_directory(&mut self, prefix: Bytes, access: Option<Access>) {
+        self.access
+            .extend(access.map(|access| (prefix.clone(), access)));
+        self.prefixes.push(prefix);
+    }
+
     /// Whether nothing was listed.
     pub fn is_empty(&self) -> bool {
         self.objects.is_empty() && self.prefixes.is_empty()
@@ -213,6 +223,12 @@ pub trait UnderStore: Any + Send + Sync {
             }
         }
         Ok(false)
+    }
+
+    /// The mode and owner of the directory `prefix`, which is empty for the root, as in [`Object::access`]. `None` also if
+    /// there is no such directory.
+    async fn directory_access(&self, _prefix: &[u8]) -> Result<Option<Access>> {
+        Ok(None)
     }
 
     /// Reads the bytes `range` of `key` on the condition that it still has the `expected`

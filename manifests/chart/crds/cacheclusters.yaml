@@ -433,7 +433,7 @@ spec:
                             pattern: ^[0-9]{1,7}$
                             x-kubernetes-int-or-string: true
                           dirMode:
-                            description: Permissions of all directories. Defaults to `0755`.
+                            description: Permissions of all directories.
                             maximum: 511.0
                             minimum: 0.0
                             type: integer
@@ -454,7 +454,7 @@ spec:
                             - message: must be http://host:port or https://host:port, without user and query
                               rule: self.matches('^https?://[^@?#]+$')
                           fileMode:
-                            description: Permissions of all files; `0755` lets programs be started. Defaults to `0644`.
+                            description: Permissions of all files; `0755` lets programs be started.
                             maximum: 511.0
                             minimum: 0.0
                             type: integer
@@ -943,7 +943,7 @@ spec:
                             pattern: ^[0-9]{1,7}$
                             x-kubernetes-int-or-string: true
                           dirMode:
-                            description: Permissions of all directories. Defaults to `0755`.
+                            description: Permissions of all directories.
                             maximum: 511.0
                             minimum: 0.0
                             type: integer
@@ -964,7 +964,7 @@ spec:
                             - message: must be http://host:port or https://host:port, without user and query
                               rule: self.matches('^https?://[^@?#]+$')
                           fileMode:
-                            description: Permissions of all files; `0755` lets programs be started. Defaults to `0644`.
+                            description: Permissions of all files; `0755` lets programs be started.
                             maximum: 511.0
                             minimum: 0.0
                             type: integer

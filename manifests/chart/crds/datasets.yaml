@@ -533,7 +533,7 @@ spec:
                           pattern: ^[0-9]{1,7}$
                           x-kubernetes-int-or-string: true
                         dirMode:
-                          description: Permissions of all directories. Defaults to `0755`.
+                          description: Permissions of all directories.
                           maximum: 511.0
                           minimum: 0.0
                           type: integer
@@ -554,7 +554,7 @@ spec:
                           - message: must be http://host:port or https://host:port, without user and query
                             rule: self.matches('^https?://[^@?#]+$')
                         fileMode:
-                          description: Permissions of all files; `0755` lets programs be started. Defaults to `0644`.
+                          description: Permissions of all files; `0755` lets programs be started.
                           maximum: 511.0
                           minimum: 0.0
                           type: integer
@@ -861,7 +861,7 @@ spec:
                               pattern: ^[0-9]{1,7}$
                               x-kubernetes-int-or-string: true
                             dirMode:
-                              description: Permissions of all directories. Defaults to `0755`.
+                              description: Permissions of all directories.
                               maximum: 511.0
                               minimum: 0.0
                               type: integer
@@ -882,7 +882,7 @@ spec:
                               - message: must be http://host:port or https://host:port, without user and query
                                 rule: self.matches('^https?://[^@?#]+$')
                             fileMode:
-                              description: Permissions of all files; `0755` lets programs be started. Defaults to `0644`.
+                              description: Permissions of all files; `0755` lets programs be started.
                               maximum: 511.0
                               minimum: 0.0
                               type: integer

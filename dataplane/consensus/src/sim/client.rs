@@ -495,6 +495,7 @@ impl Wish {
                             etag: "x".repeat((value * 7919 % (padding + 1)) as usize),
                         },
                         mtime_ns: value as i64,
+                        access: None,
                     },
                 }],
             },

@@ -142,7 +142,11 @@ impl MasterContext {
             replaced
                 .configure_later(&*proposer_of, &*upgrade_of, delayed)
                 .await;
+            replaced
+                .update_all_access(&*proposer_of, &*upgrade_of)
+                .await;
             done.cancel();
+            replaced.follow_access(&*proposer_of, &*upgrade_of).await;
         });
         let fleet = Fleet::new(workers.clone(), &self.dialer);
         let Term {

@@ -66,10 +66,13 @@ impl Proposer {
         commands: impl IntoIterator<Item = (Option<RequestId>, Command)>,
     ) -> Result<Vec<Reply>> {
         let now_ns = now_ns();
-        let proposal = |(request, command)| Proposal {
-            now_ns,
-            request,
-            command,
+        let proposal = |(request, mut command): (_, Command)| {
+            command.limit_to(level);
+            Proposal {
+                now_ns,
+                request,
+                command,
+            }
         };
         let proposals: Vec<Proposal> = commands.into_iter().map(proposal).collect();
         let needed = proposals.iter().map(|proposal| proposal.command.level());

@@ -46,11 +46,13 @@ impl UnderStore for Backwards {
                 pieces.extend(objects.map(|objects| ListPage {
                     objects,
                     prefixes: vec![],
+                    ..ListPage::default()
                 }));
                 let prefixes = page.prefixes.chunks(7).map(<[_]>::to_vec);
                 pieces.extend(prefixes.map(|prefixes| ListPage {
                     objects: vec![],
                     prefixes,
+                    ..ListPage::default()
                 }));
             }
             pieces.reverse();

@@ -1,32 +1,78 @@
 //! Changes the attributes of inodes. Every function checks everything before it changes anything.
 
 use super::{
+    changed,
     namespace::changeable,
     object,
     txn::{Fault, Txn, refused},
 };
 use crate::{
     outcome::Reply,
-    table::{inode::InodeRow, stamp::Stamp},
+    table::{
+        inode::{Body, InodeRow},
+        stamp::Stamp,
+    },
 };
-use forebay_types::{Access, Attr, Code, Details, Ino, SetAttr, XattrChange};
+use forebay_types::{
+    Access, Code, Details, Fingerprint, Ino, MountAccess, MountId, SetAttr, XattrChange,
+};
 use std::sync::Arc;
+
+fn options(txn: &Txn, row: &InodeRow) -> MountAccess {
+    let mount = row.mount().and_then(|mount| txn.state.mounts.get(mount));
+    mount.map(|mount| mount.spec.access()).unwrap_or_default()
+}
 
 /// The permissions and the owner that `stat` shows.
 pub(super) fn shown_access(txn: &Txn, row: &InodeRow) -> Access {
-    let mut attr = row.attr(Ino(0));
-    let mount = row.mount().and_then(|mount| txn.state.mounts.get(mount));
-    if let (None, Some(mount)) = (row.access, mount) {
-        mount.spec.access().apply(&mut attr);
+    row.access.shown(row.kind(), options(txn, row))
+}
+
+/// Records the mode and owner that the under store reports of an inode. Returns whether clients see a change.
+pub(super) fn report_access(txn: &mut Txn, ino: Ino, found: Access) -> crate::error::Result<bool> {
+    let mut row = InodeRow::clone(&*txn.known_inode(ino)?);
+    let before = shown_access(txn, &row);
+    row.access = row.access.reported(found, row.kind(), options(txn, &row));
+    let is_changed = shown_access(txn, &row) != before;
+    txn.put_inode(ino, row);
+    if is_changed {
+        txn.invalidate_inode(ino);
     }
-    let Attr { mode, uid, gid, .. } = attr;
-    Access { mode, uid, gid }
+    Ok(is_changed)
+}
+
+pub(super) fn set_top_access(txn: &mut Txn, mount: MountId, found: Access) -> Result<Reply, Fault> {
+    if let Some(top) = txn.state.mounts.get(mount).map(|mount| mount.dir) {
+        report_access(txn, txn.state.counters.inner(top), found)?;
+    }
+    Ok(Reply::Done)
+}
+
+/// See [`Command::ChangedAccess`](crate::Command::ChangedAccess).
+pub(super) fn changed_access(
+    txn: &mut Txn,
+    ino: Ino,
+    set: &SetAttr,
+    stored: Option<Access>,
+    content: Option<&Fingerprint>,
+) -> Result<Reply, Fault> {
+    let reply = set_attr(txn, ino, set)?;
+    let mut row = InodeRow::clone(&*txn.known_inode(ino)?);
+    row.access.stored = stored.or(row.access.stored);
+    if let (Body::File(file), Some(content)) = (&mut row.body, content) {
+        file.set_fingerprint(content);
+    }
+    if let Some(place) = &row.place {
+        changed::record(txn, place.parent, &place.name);
+    }
+    txn.put_inode(ino, row);
+    Ok(reply)
 }
 
 pub(super) fn set_attr(txn: &mut Txn, ino: Ino, set: &SetAttr) -> Result<Reply, Fault> {
     let mut row = changeable_row(txn, ino)?;
     let old = shown_access(txn, &row);
-    row.access = Some(Access {
+    row.access.set = Some(Access {
         mode: set.mode.map_or(old.mode, |mode| mode & 0o7777),
         uid: set.uid.unwrap_or(old.uid),
         gid: set.gid.unwrap_or(old.gid),

@@ -1,6 +1,7 @@
 //! Applies what an under store has: changed and removed entries, and complete listings.
 
 use super::{
+    attributes::report_access,
     freeze, pin, policy, relocation,
     txn::{Fault, Txn},
 };
@@ -60,7 +61,9 @@ pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Re
                 },
             );
         }
-        match step(entry, edge, row.as_ref(), txn) {
+        let step = step(entry, edge, row.as_ref(), txn);
+        let stays = matches!(step, Step::Keep | Step::Update { .. });
+        match step {
             Step::Keep => {}
             Step::Replace(_) if is_switched => {}
             Step::Replace(edge) if relocation::follow(txn, &owner, edge, entry)? => {}
@@ -87,6 +90,12 @@ pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Re
                 txn.invalidate_inode(edge.ino);
                 replaced += 1;
             }
+        }
+        if let (Some(edge), Some(row), Some(found)) = (edge, row, entry.kind.access())
+            && stays
+            && row.access.stored != Some(found)
+        {
+            updated += u64::from(report_access(txn, edge.ino, found)?);
         }
     }
     if replaced > 0 || (added > 0 && listed) {
@@ -116,9 +125,9 @@ fn step(entry: &UfsEntry, edge: Option<Edge>, row: Option<&InodeRow>, txn: &Txn)
     let Some(edge) = edge else { return Step::Add };
     match (&entry.kind, edge.kind) {
         _ if edge.origin == Origin::Mount => Step::Keep,
-        (UfsKind::Directory { mtime_ns }, FileKind::Directory) => match row {
+        (UfsKind::Directory { mtime_ns, .. }, FileKind::Directory) => match row {
             // Attributes that a client has set stay.
-            Some(row) if row.mtime.0 < *mtime_ns && row.access.is_none() => {
+            Some(row) if row.mtime.0 < *mtime_ns && row.access.set.is_none() => {
                 let row = row.modified_at(*mtime_ns);
                 Step::Update { ino: edge.ino, row }
             }
@@ -131,12 +140,13 @@ fn step(entry: &UfsEntry, edge: Option<Edge>, row: Option<&InodeRow>, txn: &Txn)
             UfsKind::File {
                 fingerprint,
                 mtime_ns,
+                ..
             },
             FileKind::File,
         ) => match row {
             Some(row) if row.as_file().is_some_and(|file| file.matches(fingerprint)) => {
                 // Attributes that a client has set stay.
-                if row.mtime.0 == *mtime_ns || row.access.is_some() {
+                if row.mtime.0 == *mtime_ns || row.access.set.is_some() {
                     return Step::Keep;
                 }
                 let row = row.modified_at(*mtime_ns);
@@ -167,8 +177,9 @@ fn rows_to_compare(
                 }),
             ) => None,
             (UfsKind::File { .. }, Some(edge)) => (edge.kind == FileKind::File).then_some(edge),
-            (UfsKind::Directory { mtime_ns }, Some(edge)) => {
-                (edge.kind == FileKind::Directory && *mtime_ns != 0).then_some(edge)
+            (UfsKind::Directory { mtime_ns, access }, Some(edge)) => {
+                let has_attributes = *mtime_ns != 0 || access.is_some();
+                (edge.kind == FileKind::Directory && has_attributes).then_some(edge)
             }
         };
         if let Some(edge) = wanted {
@@ -191,15 +202,16 @@ fn create(txn: &mut Txn, dir: Ino, owner: &Owner, entry: &UfsEntry) -> Result<In
         name: entry.name.clone(),
         gone: false,
     };
-    let (kind, row) = match &entry.kind {
+    let (kind, mut row) = match &entry.kind {
         UfsKind::File {
             fingerprint,
             mtime_ns,
+            ..
         } => (
             FileKind::File,
             InodeRow::file(place, *mtime_ns, owner.mount, fingerprint),
         ),
-        UfsKind::Directory { mtime_ns } => {
+        UfsKind::Directory { mtime_ns, .. } => {
             // Object stores have no time for directories; 1970 is too old for programs such as zip.
             let mtime_ns = if *mtime_ns == 0 {
                 txn.now_ns()
@@ -211,6 +223,7 @@ fn create(txn: &mut Txn, dir: Ino, owner: &Owner, entry: &UfsEntry) -> Result<In
             (FileKind::Directory, row)
         }
     };
+    row.access.stored = entry.kind.access();
     txn.put_new(
         dir,
         &entry.name,

@@ -189,6 +189,13 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
         Command::SetDetails { ino, details } => {
             attributes::set_details(txn, inner(txn, *ino), details)
         }
+        Command::SetTopAccess { mount, access } => attributes::set_top_access(txn, *mount, *access),
+        Command::ChangedAccess {
+            ino,
+            set,
+            stored,
+            content,
+        } => attributes::changed_access(txn, inner(txn, *ino), set, *stored, content.as_deref()),
         Command::StartEra { chance } => Ok(era::start(txn, *chance)),
         Command::ReleaseLost => Ok(era::release(txn)?),
         Command::Lock(command) => lock::apply(txn, command),

@@ -9,6 +9,7 @@ use crate::{
     outcome::Reply,
     table::{
         self,
+        access::InodeAccess,
         edge::{self, Edge, Origin},
         inode::{InodeRow, Owner, Place, SCRATCH_ACCESS},
         mount::{MountRow, Mounts, rows},
@@ -135,7 +136,7 @@ pub(crate) fn mount(txn: &mut Txn, spec: &MountSpec, configured: bool) -> Result
     if spec.is_scratch() {
         let top = txn.state.counters.inner(dir);
         let row = InodeRow::clone(&*txn.known_inode(top)?);
-        let access = Some(SCRATCH_ACCESS);
+        let access = InodeAccess::of_client(SCRATCH_ACCESS);
         txn.put_inode(top, InodeRow { access, ..row });
     }
     put(

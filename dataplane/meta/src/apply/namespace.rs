@@ -11,6 +11,7 @@ use crate::{
     error::Result,
     outcome::Reply,
     table::{
+        access::InodeAccess,
         edge::{Edge, Origin},
         inode::{InodeRow, Owner, Place},
     },
@@ -88,7 +89,7 @@ pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
             let dir = inner(txn, *parent);
             let owner = writable(txn, dir)?;
             let row = InodeRow {
-                access: Some(*access),
+                access: InodeAccess::of_client(*access),
                 ..InodeRow::file(place(dir, name), *mtime_ns, owner.mount, content)
             };
             let row = row.with_extension(|extension| extension.details = details.clone());
@@ -395,7 +396,7 @@ fn hang(
         ..access
     };
     let row = InodeRow {
-        access: Some(access),
+        access: InodeAccess::of_client(access),
         ..row
     };
     let attr = row.attr(ino);

@@ -14,6 +14,7 @@ use crate::{
     error::Result,
     outcome::Reply,
     table::{
+        access::InodeAccess,
         edge::{Edge, Origin},
         inode::InodeRow,
     },
@@ -187,7 +188,10 @@ pub(super) fn move_content(
         return refused(Code::NotFound, reason);
     };
     let new = InodeRow {
-        access: Some(shown_access(txn, &old)),
+        access: InodeAccess {
+            set: Some(shown_access(txn, &old)),
+            ..old.access
+        },
         ..InodeRow::file(place(to.0, to.1), old.mtime.0, owner.mount, content)
     };
     let new = new.with_extension(|extension| extension.details = renamed(txn, &old, ino));

@@ -78,7 +78,7 @@ pub(super) fn adopt(
 ) -> Result<()> {
     let mut row = InodeRow::clone(&*txn.known_inode(ino)?);
     // Otherwise the next comparison would show the time of the copy.
-    row.access = Some(shown_access(txn, &row));
+    row.access.set = Some(shown_access(txn, &row));
     if let Body::File(file) = &mut row.body {
         file.set_fingerprint(content);
     }

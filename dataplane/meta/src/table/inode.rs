@@ -1,6 +1,7 @@
 //! The inode table, and its rows in memory.
 
 use super::{
+    access::InodeAccess,
     etag::Etag,
     extension::{Extension, Object},
     schema,
@@ -20,18 +21,6 @@ use quick_cache::{
 use serde::{Deserialize, Serialize};
 use std::{ops::ControlFlow, sync::Arc};
 
-/// For directories of under stores.
-const DIRECTORY_ACCESS: Access = Access {
-    mode: 0o755,
-    uid: 0,
-    gid: 0,
-};
-/// For files of under stores.
-const FILE_ACCESS: Access = Access {
-    mode: 0o644,
-    uid: 0,
-    gid: 0,
-};
 /// For the top of a scratch mount. As in `/tmp`, everybody creates names and removes only their own.
 pub(crate) const SCRATCH_ACCESS: Access = Access {
     mode: 0o1777,
@@ -47,8 +36,7 @@ pub(crate) struct InodeRow {
     /// `None` for the root and former roots.
     pub(crate) place: Option<Place>,
     pub(crate) mtime: Stamp,
-    /// `None`: the default for under stores.
-    pub(crate) access: Option<Access>,
+    pub(crate) access: InodeAccess,
     pub(crate) body: Body,
     /// Encoded only if there is one, and read by [`decode`]. Earlier versions ignore it.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
@@ -132,7 +120,7 @@ impl Owner {
 impl InodeRow {
     /// `None` if a client has set the attributes.
     pub(crate) fn stored_mtime_ns(&self) -> Option<i64> {
-        self.access.is_none().then_some(self.mtime.0)
+        self.access.set.is_none().then_some(self.mtime.0)
     }
 
     /// When the under store got the file under its present key.
@@ -153,7 +141,7 @@ impl InodeRow {
         InodeRow {
             place,
             mtime: Stamp(mtime_ns),
-            access: None,
+            access: InodeAccess::default(),
             body: Body::Directory(directory),
             extension: None,
         }
@@ -175,9 +163,16 @@ impl InodeRow {
         InodeRow {
             place: Some(place),
             mtime: Stamp(mtime_ns),
-            access: None,
+            access: InodeAccess::default(),
             body: Body::File(file),
             extension: None,
+        }
+    }
+
+    pub(crate) fn kind(&self) -> FileKind {
+        match &self.body {
+            Body::File(_) => FileKind::File,
+            Body::Directory(_) => FileKind::Directory,
         }
     }
 
@@ -263,11 +258,12 @@ impl InodeRow {
 
     /// `ino` as clients know it.
     pub(crate) fn attr(&self, ino: Ino) -> Attr {
-        let (kind, access, size, version) = match &self.body {
-            Body::File(file) => (FileKind::File, FILE_ACCESS, file.size, file.version),
-            Body::Directory(_) => (FileKind::Directory, DIRECTORY_ACCESS, 0, ContentVersion(0)),
+        let (size, version) = match &self.body {
+            Body::File(file) => (file.size, file.version),
+            Body::Directory(_) => (0, ContentVersion(0)),
         };
-        let access = self.access.unwrap_or(access);
+        let kind = self.kind();
+        let access = self.access.own(kind);
         let mut attr = Attr {
             size,
             mode: access.mode,

@@ -1,5 +1,6 @@
 //! The tables: how keys and rows are encoded, and what is kept of them in memory.
 
+pub(crate) mod access;
 pub(crate) mod counters;
 pub(crate) mod daily;
 pub(crate) mod edge;

@@ -9,7 +9,7 @@ use crate::{
         schema,
     },
 };
-use forebay_types::{Attr, FileRef, Fingerprint, Ino, Name, Tag};
+use forebay_types::{Access, Attr, FileRef, Fingerprint, Ino, Name, Tag};
 use std::ops::Range;
 
 /// Entries that are read, and in memory, at once.
@@ -23,6 +23,8 @@ pub struct Listed {
     pub content: Option<Fingerprint>,
     /// See [`Meta::stored_mtime_ns`].
     pub stored_mtime_ns: Option<i64>,
+    /// See [`Meta::stored_access`].
+    pub stored_access: Option<Access>,
     /// See [`Meta::uploaded_ns`].
     pub uploaded_ns: Option<i64>,
 }
@@ -53,6 +55,7 @@ impl Meta {
                 attr: self.shown(ino, row),
                 content: file.map(inode::File::fingerprint),
                 stored_mtime_ns: row.stored_mtime_ns(),
+                stored_access: row.access.stored,
                 uploaded_ns: Some(row.uploaded_ns()),
             }
         })

@@ -4,6 +4,7 @@
 //! snapshot, or the live store where each mixture of old and new rows was a valid state: the attributes of an
 //! inode do not change with its edge, and numbers are never reused.
 
+mod access;
 pub(crate) mod insight;
 pub(crate) mod listing;
 pub(crate) mod locks;
@@ -112,7 +113,7 @@ impl Meta {
     /// An inode as clients see it, with the permissions that the options of its mount set.
     fn shown(&self, ino: Ino, row: &InodeRow) -> Attr {
         let mut attr = row.attr(ino);
-        if row.access.is_none()
+        if row.access.set.is_none()
             && self.has_access.load(Ordering::Relaxed)
             && let Some(mount) = row.mount()
             && let Some(access) = self.access.read().get(&mount)

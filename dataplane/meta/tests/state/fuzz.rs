@@ -37,13 +37,17 @@ fn journal() -> Vec<Proposal> {
     let entries = vec![
         UfsEntry {
             name: name("d"),
-            kind: UfsKind::Directory { mtime_ns: 1 },
+            kind: UfsKind::Directory {
+                mtime_ns: 1,
+                access: None,
+            },
         },
         UfsEntry {
             name: name("f"),
             kind: UfsKind::File {
                 fingerprint: content.clone(),
                 mtime_ns: 1,
+                access: None,
             },
         },
     ];

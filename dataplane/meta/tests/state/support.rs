@@ -199,6 +199,7 @@ pub(crate) fn file(text: &str, content: &str) -> UfsEntry {
         kind: UfsKind::File {
             fingerprint,
             mtime_ns: 5,
+            access: None,
         },
     }
 }
@@ -206,7 +207,10 @@ pub(crate) fn file(text: &str, content: &str) -> UfsEntry {
 pub(crate) fn dir(text: &str) -> UfsEntry {
     UfsEntry {
         name: name(text),
-        kind: UfsKind::Directory { mtime_ns: 0 },
+        kind: UfsKind::Directory {
+            mtime_ns: 0,
+            access: None,
+        },
     }
 }
 

@@ -136,9 +136,11 @@ fn the_same_content_with_another_time_keeps_its_inode() {
     let kind = UfsKind::File {
         fingerprint,
         mtime_ns: 77,
+        access: None,
     };
     let later = UfsKind::Directory {
         mtime_ns: second(100),
+        access: None,
     };
     let outcome = world.upsert(
         "/",

@@ -215,6 +215,7 @@ impl Renamer {
                     key: [&rename.from, &copy.key[..]].concat().into(),
                     fingerprint: copy.original,
                     mtime_ns: 0,
+                    access: None,
                 });
                 let mut originals = originals.collect();
                 if let Some(until_ns) = self.restored_until(rename) {

@@ -9,6 +9,7 @@
 //!
 //! Work that has to look before it changes takes the claim first, with [`WriteThrough::hold`], and submits to that guard.
 
+mod access;
 mod attributes;
 mod background_rename;
 mod claim;
@@ -193,6 +194,7 @@ impl WriteThrough {
         };
         // `check_published` comes last, because a rename holds its lock until the tree has the new keys.
         self.mounts.is_writable(self.mount_of(op))
+            || self.mount_of_access(op).is_some()
             || origin.extends.is_some()
             || self.keys.is_locked(&self.subtrees(&names(op)))
             || target(op).is_some_and(has_doubtful_target)

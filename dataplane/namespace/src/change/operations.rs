@@ -42,7 +42,11 @@ impl WriteThrough {
             self.require_in_tree(dir)?;
         }
         match op {
-            Op::Mkdir { parent, name, .. } => self.create_directory(*parent, name).await,
+            Op::Mkdir {
+                parent,
+                name,
+                access,
+            } => self.create_directory(*parent, name, *access).await,
             Op::Link { ino, parent, name } => self.link(*ino, *parent, name).await,
             Op::Remove { parent, name } => self.remove(*parent, name, seen).await,
             Op::RemoveDir { parent, name } => self.remove_directory(*parent, name).await,
@@ -73,7 +77,12 @@ impl WriteThrough {
             .ok_or_else(|| Error::new(Code::NotFound, "the directory was removed"))
     }
 
-    async fn create_directory(&self, parent: Ino, name: &Name) -> Result<Option<Change>> {
+    async fn create_directory(
+        &self,
+        parent: Ino,
+        name: &Name,
+        access: Access,
+    ) -> Result<Option<Change>> {
         // First, because a claim ends when the name appears.
         self.check_unclaimed(parent, name)?;
         if self.meta.lookup(parent, name)?.is_some() {
@@ -83,7 +92,9 @@ impl WriteThrough {
         let prefix = prefix_in(&above, name);
         let mount = Self::mount(&above)?;
         check_key(&*self.mounts.store(mount)?, &prefix)?;
-        self.runner.create_directory(mount, &prefix).await?;
+        self.runner
+            .create_directory_as(mount, &prefix, access)
+            .await?;
         Ok(Some(Change::Made))
     }
 

@@ -33,6 +33,9 @@ impl WriteThrough {
         if !self.meta.is_first(&request)? {
             return self.commit(request, Command::Op(op)).await;
         }
+        if let (Some(mount), Op::SetAttr { ino, set }) = (self.mount_of_access(&op), &op) {
+            return Box::pin(self.change_access(request, mount, *ino, *set)).await;
+        }
         if let Op::Rename { parent, name, .. } = &op
             && origin.is_repeated
             && let Some((mount, key)) = self.key_of((*parent, name))
@@ -97,7 +100,7 @@ impl WriteThrough {
         Ok(reply)
     }
 
-    async fn commit(&self, request: RequestId, command: Command) -> Result<Reply> {
+    pub(super) async fn commit(&self, request: RequestId, command: Command) -> Result<Reply> {
         let reply = self.runner.fence.commit(Some((request, command)));
         let lost = || Error::new(Code::Internal, "an operation without an outcome");
         reply.await?.ok_or_else(lost)

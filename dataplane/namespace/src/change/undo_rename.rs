@@ -91,6 +91,7 @@ impl Renamer {
                 key: rename.new_key(&copy.key),
                 fingerprint: copy.copy,
                 mtime_ns: 0,
+                access: None,
             });
             self.runner
                 .remove_copied(rename.mount, &rename.to, copies.collect())

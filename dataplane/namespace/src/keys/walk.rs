@@ -66,6 +66,7 @@ fn unread(attr: Attr) -> Listed {
         attr,
         content: None,
         stored_mtime_ns: None,
+        stored_access: None,
         uploaded_ns: None,
     }
 }

@@ -7,7 +7,7 @@
 use super::{naming::Named, seen::Seen};
 use bytes::Bytes;
 use forebay_meta::{Problem, ProblemReason, UfsEntry, UfsKind};
-use forebay_types::{FileKind, Fingerprint, Name};
+use forebay_types::{Access, FileKind, Fingerprint, Name};
 use std::collections::{BTreeMap, btree_map};
 
 /// Most recorded problems of a directory; others are only counted.
@@ -36,19 +36,32 @@ impl Loss {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Existing {
     Absent,
-    Directory,
-    /// With its fingerprint, and the modification time unless a client has set it.
-    File(Fingerprint, Option<i64>),
+    /// With the mode and owner that the store has reported.
+    Directory(Option<Access>),
+    /// With its fingerprint, the modification time unless a client has set it, and the reported mode and owner.
+    File(Fingerprint, Option<i64>, Option<Access>),
 }
 
 impl Existing {
-    /// Whether it is what the under store reports of a file.
-    pub(crate) fn is_file(&self, fingerprint: &Fingerprint, mtime_ns: i64) -> bool {
-        match self {
-            Existing::File(known, time_ns) => {
-                known == fingerprint && time_ns.is_none_or(|time_ns| time_ns == mtime_ns)
+    /// Whether it is what the under store reports.
+    pub(crate) fn is(&self, found: &UfsKind) -> bool {
+        let has_access =
+            |known: &Option<Access>| found.access().is_none_or(|it| *known == Some(it));
+        match (self, found) {
+            (
+                Existing::File(known, time_ns, access),
+                UfsKind::File {
+                    fingerprint,
+                    mtime_ns,
+                    ..
+                },
+            ) => {
+                known == fingerprint
+                    && time_ns.is_none_or(|time_ns| time_ns == *mtime_ns)
+                    && has_access(access)
             }
-            Existing::Absent | Existing::Directory => false,
+            (Existing::Directory(access), UfsKind::Directory { .. }) => has_access(access),
+            _ => false,
         }
     }
 }
@@ -122,15 +135,9 @@ impl Diff {
             }
             return Ok(());
         }
-        match (existing(&entry.name)?, &entry.kind) {
-            (
-                known,
-                UfsKind::File {
-                    fingerprint,
-                    mtime_ns,
-                },
-            ) if known.is_file(fingerprint, *mtime_ns) => {}
-            (Existing::Directory, _) => {
+        match existing(&entry.name)? {
+            known if known.is(&entry.kind) => {}
+            Existing::Directory(_) => {
                 self.undecided.insert(entry.name.clone(), entry);
             }
             _ => changed.push(entry),
@@ -158,7 +165,7 @@ impl Diff {
             None => {}
         }
         // The metadata must record that the store has this directory, too.
-        if protection.is_some() || existing(&entry.name)? != Existing::Directory {
+        if protection.is_some() || !existing(&entry.name)?.is(&entry.kind) {
             changed.push(entry);
         }
         Ok(())
@@ -261,6 +268,7 @@ mod tests {
         let kind = UfsKind::File {
             fingerprint: print(etag),
             mtime_ns: 0,
+            access: None,
         };
         UfsEntry {
             name: name(text),
@@ -271,7 +279,10 @@ mod tests {
     fn directory(text: &str) -> UfsEntry {
         UfsEntry {
             name: name(text),
-            kind: UfsKind::Directory { mtime_ns: 0 },
+            kind: UfsKind::Directory {
+                mtime_ns: 0,
+                access: None,
+            },
         }
     }
 
@@ -308,8 +319,9 @@ mod tests {
                 UfsKind::File {
                     fingerprint,
                     mtime_ns,
-                } => Existing::File(fingerprint.clone(), Some(*mtime_ns)),
-                UfsKind::Directory { .. } => Existing::Directory,
+                    ..
+                } => Existing::File(fingerprint.clone(), Some(*mtime_ns), None),
+                UfsKind::Directory { .. } => Existing::Directory(None),
             };
             tree.insert(entry.name.clone(), existing);
         }
@@ -343,7 +355,7 @@ mod tests {
             let mut tree = Tree::new();
             for round in 0..2 {
                 let (changed, problems) = run(&mut tree, BTreeMap::new(), &listing);
-                assert_eq!(tree[&name("a")], Existing::Directory);
+                assert_eq!(tree[&name("a")], Existing::Directory(None));
                 assert_eq!(problems.len(), 1);
                 assert_eq!(problems[0].key.as_ref(), b"d/a");
                 assert_eq!(problems[0].reason, ProblemReason::HiddenByDirectory);
@@ -360,7 +372,7 @@ mod tests {
 
     #[test]
     fn a_file_replaces_a_directory_that_is_gone() {
-        let mut tree = Tree::from([(name("a"), Existing::Directory)]);
+        let mut tree = Tree::from([(name("a"), Existing::Directory(None))]);
         let (changed, problems) = run(&mut tree, BTreeMap::new(), &[file("a", 1)]);
         assert_eq!(changed, [file("a", 1)]);
         assert_eq!(problems, []);
@@ -372,8 +384,8 @@ mod tests {
         let names: Vec<String> = guard.keys().map(ToString::to_string).collect();
         assert_eq!(names, ["m", "up"]);
         let mut tree = Tree::from([
-            (name("m"), Existing::Directory),
-            (name("up"), Existing::Directory),
+            (name("m"), Existing::Directory(None)),
+            (name("up"), Existing::Directory(None)),
         ]);
         let listing = [file("m", 1), directory("m"), file("up", 1)];
         let (changed, problems) = run(&mut tree, guard.clone(), &listing);
@@ -405,7 +417,7 @@ mod tests {
             after in proptest::collection::vec((0u8..8, 0u64..4), 0..16),
         ) {
             let text = |n: u8| format!("n{n}");
-            let kind = |k: u64| if k == 0 { Existing::Directory } else { Existing::File(print(k), Some(0)) };
+            let kind = |k: u64| if k == 0 { Existing::Directory(None) } else { Existing::File(print(k), Some(0), None) };
             let mut tree: Tree = before.iter().map(|(n, k)| (name(&text(*n)), kind(*k))).collect();
             // A store has one object a key: the first counts.
             let mut want = Tree::new();

@@ -13,7 +13,9 @@ const SCANNED: usize = 32;
 pub(super) fn existing(meta: &Meta, dir: Ino, name: &Name) -> Result<Existing> {
     match meta.lookup(dir, name)? {
         None => Ok(Existing::Absent),
-        Some(attr) if attr.kind == FileKind::Directory => Ok(Existing::Directory),
+        Some(attr) if attr.kind == FileKind::Directory => {
+            Ok(Existing::Directory(meta.stored_access(attr.ino)?))
+        }
         Some(attr) => existing_file(meta, attr.ino),
     }
 }
@@ -23,7 +25,11 @@ pub(super) fn existing_file(meta: &Meta, ino: Ino) -> Result<Existing> {
     let Some(file) = meta.file_ref(ino)? else {
         return Ok(Existing::Absent);
     };
-    Ok(Existing::File(file.fingerprint, meta.stored_mtime_ns(ino)?))
+    Ok(Existing::File(
+        file.fingerprint,
+        meta.stored_mtime_ns(ino)?,
+        meta.stored_access(ino)?,
+    ))
 }
 
 /// [`existing`] for the names in a page of a listing. Most of them are neighbours, so one scan finds them, and the inode cache
@@ -39,12 +45,18 @@ pub(super) fn existing_in_page<'a>(
         scanned.extend(meta.read_contents(dir, first, page.len())?);
     }
     Ok(move |name: &Name| {
-        match scanned
-            .remove(name)
-            .map(|it| (it.attr.kind, it.content, it.stored_mtime_ns))
-        {
-            Some((FileKind::Directory, ..)) => Ok(Existing::Directory),
-            Some((_, Some(content), mtime_ns)) => Ok(Existing::File(content, mtime_ns)),
+        match scanned.remove(name).map(|it| {
+            (
+                it.attr.kind,
+                it.content,
+                it.stored_mtime_ns,
+                it.stored_access,
+            )
+        }) {
+            Some((FileKind::Directory, .., access)) => Ok(Existing::Directory(access)),
+            Some((_, Some(content), mtime_ns, access)) => {
+                Ok(Existing::File(content, mtime_ns, access))
+            }
             _ => existing(meta, dir, name),
         }
     })

@@ -1,5 +1,6 @@
 //! Looks for a single name in an under store.
 
+use super::naming::file;
 use crate::error::Result;
 use forebay_meta::UfsKind;
 use forebay_types::Code;
@@ -29,10 +30,16 @@ async fn find_beside(
     let prefix = [key, b"/"].concat();
     let (object, directory) = futures::join!(object, store.has_directory(&prefix));
     if directory? {
-        return Ok(Some(UfsKind::Directory { mtime_ns: 0 }));
+        return directory_at(store, &prefix).await.map(Some);
     }
-    Ok(object?.map(|object| UfsKind::File {
-        fingerprint: object.fingerprint,
-        mtime_ns: object.mtime_ns,
-    }))
+    Ok(object?.map(file))
+}
+
+/// What a listing would show of a directory that exists.
+pub(super) async fn directory_at(store: &dyn UnderStore, prefix: &[u8]) -> Result<UfsKind> {
+    let access = store.directory_access(prefix).await?;
+    Ok(UfsKind::Directory {
+        mtime_ns: 0,
+        access,
+    })
 }

@@ -4,13 +4,16 @@ use super::{
     DirectoryLocks,
     comparisons::{Comparisons, Key},
     context::{Context, VOID_PAUSE},
+    diff::Existing,
     existing::existing_file,
-    find::{find, find_new},
+    find::{directory_at, find, find_new},
     listings::Listings,
+    naming,
 };
 use crate::{
     error::Result,
     moments::{Moment, as_of, check},
+    paths::prefix_in,
     pipeline::EntryChanges,
     reserved::Reserved,
     single_flight::{self, Flight, Join, Progress, SingleFlight},
@@ -114,10 +117,7 @@ impl Names {
         };
         let store = self.context.mounts.store(file.mount)?;
         match find(&*store, &file.key).await? {
-            Some(UfsKind::File {
-                fingerprint,
-                mtime_ns,
-            }) if existing_file(&self.context.meta, ino)?.is_file(&fingerprint, mtime_ns) => {
+            Some(kind) if existing_file(&self.context.meta, ino)?.is(&kind) => {
                 Ok(EntryChanges::default())
             }
             Some(kind) => self.upsert(moment, parent, name, kind).await,
@@ -160,7 +160,7 @@ impl Names {
         match self.context.mounts.store(file.mount)?.stat(&file.key).await {
             Ok(object) => {
                 let known = existing_file(&self.context.meta, ino)?;
-                Ok(known.is_file(&object.fingerprint, object.mtime_ns))
+                Ok(known.is(&naming::file(object)))
             }
             Err(error) if error.code == Code::NotFound => Ok(false),
             Err(error) => Err(error.into()),
@@ -184,7 +184,20 @@ impl Names {
         };
         let store = self.context.mounts.store(mount)?;
         if store.has_directory(&state.prefix).await? {
-            return Ok(EntryChanges::default());
+            let known = Existing::Directory(self.context.meta.stored_access(ino)?);
+            if known.is(&directory_at(&*store, &state.prefix).await?) {
+                return Ok(EntryChanges::default());
+            }
+            let lock = self.locks.of(parent);
+            // A running listing may have seen the former mode.
+            let _no_listing = progress.while_waiting_for(lock.read()).await;
+            let (moment, above) = self.context.begin_in(parent)?;
+            let kind = directory_at(&*store, &prefix_in(&above, name)).await?;
+            // Otherwise it was removed or renamed meanwhile.
+            if kind.access().is_none() {
+                return Ok(EntryChanges::default());
+            }
+            return self.upsert(moment, parent, name.clone(), kind).await;
         }
         // Removing it would remove everything below: only a listing may do that.
         let listed = self.listings.list(parent, Join::fresh());

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use forebay_meta::{Problem, ProblemReason, UfsEntry, UfsKind};
-use forebay_types::{Name, NameError};
+use forebay_types::{Access, Name, NameError};
 use forebay_ufs::{ListPage, Object};
 
 /// The result for a page of a listing.
@@ -25,7 +25,7 @@ pub(crate) fn name_page(prefix: &[u8], page: ListPage) -> Named {
         name_object(prefix, object, &mut named);
     }
     for key in page.prefixes {
-        name_prefix(prefix, &key, 0, &mut named);
+        name_prefix(prefix, &key, 0, page.access.get(&key).copied(), &mut named);
     }
     named
 }
@@ -44,21 +44,32 @@ fn name_object(prefix: &[u8], object: Object, named: &mut Named) {
             });
         }
         if !rest.is_empty() {
-            name_prefix(prefix, &object.key, object.mtime_ns, named);
+            name_prefix(prefix, &object.key, object.mtime_ns, None, named);
         }
     } else if rest.contains(&b'/') {
-        name_prefix(prefix, &object.key, 0, named);
+        name_prefix(prefix, &object.key, 0, None, named);
     } else {
-        let kind = UfsKind::File {
-            fingerprint: object.fingerprint,
-            mtime_ns: object.mtime_ns,
-        };
-        push(prefix, &object.key, object.key.len(), kind, named);
+        let key = object.key.clone();
+        push(prefix, &key, key.len(), file(object), named);
+    }
+}
+
+pub(super) fn file(object: Object) -> UfsKind {
+    UfsKind::File {
+        fingerprint: object.fingerprint,
+        mtime_ns: object.mtime_ns,
+        access: object.access,
     }
 }
 
 /// Adds the directory that `key` is in, or names.
-fn name_prefix(prefix: &[u8], key: &Bytes, mtime_ns: i64, named: &mut Named) {
+fn name_prefix(
+    prefix: &[u8],
+    key: &Bytes,
+    mtime_ns: i64,
+    access: Option<Access>,
+    named: &mut Named,
+) {
     let Some(rest) = key.strip_prefix(prefix) else {
         return;
     };
@@ -67,7 +78,7 @@ fn name_prefix(prefix: &[u8], key: &Bytes, mtime_ns: i64, named: &mut Named) {
         prefix,
         key,
         prefix.len() + segment,
-        UfsKind::Directory { mtime_ns },
+        UfsKind::Directory { mtime_ns, access },
         named,
     );
 }
@@ -106,6 +117,7 @@ mod tests {
                 etag: "\"e\"".into(),
             },
             mtime_ns: 7,
+            access: None,
         }
     }
 
@@ -113,6 +125,7 @@ mod tests {
         let page = ListPage {
             objects: vec![object(key, 3)],
             prefixes: vec![],
+            ..ListPage::default()
         };
         name_page(prefix.as_bytes(), page)
             .problems
@@ -125,6 +138,7 @@ mod tests {
         let page = ListPage {
             objects: vec![object(b"d/x", 3), object(b"d/\xff", 0)],
             prefixes: vec![Bytes::from_static(b"d/sub/")],
+            ..ListPage::default()
         };
         let named = name_page(b"d/", page);
         assert!(named.problems.is_empty());
@@ -132,7 +146,10 @@ mod tests {
         assert_eq!(names, [b"x".as_slice(), b"\xff", b"sub"]);
         assert!(matches!(
             named.entries[2].kind,
-            UfsKind::Directory { mtime_ns: 0 }
+            UfsKind::Directory {
+                mtime_ns: 0,
+                access: None
+            }
         ));
     }
 
@@ -154,6 +171,7 @@ mod tests {
         let page = ListPage {
             objects: vec![object(b"d/", 0), object(b"d/sub/", 0)],
             prefixes: vec![],
+            ..ListPage::default()
         };
         let named = name_page(b"d/", page);
         assert!(named.problems.is_empty());
@@ -163,7 +181,13 @@ mod tests {
             "the directory's own marker is no entry"
         );
         assert_eq!(named.entries[0].name.as_bytes(), b"sub");
-        assert_eq!(named.entries[0].kind, UfsKind::Directory { mtime_ns: 7 });
+        assert_eq!(
+            named.entries[0].kind,
+            UfsKind::Directory {
+                mtime_ns: 7,
+                access: None
+            }
+        );
     }
 
     #[test]
@@ -171,6 +195,7 @@ mod tests {
         let page = ListPage {
             objects: vec![object(b"sub/", 9)],
             prefixes: vec![],
+            ..ListPage::default()
         };
         let named = name_page(b"", page);
         assert_eq!(
@@ -192,7 +217,7 @@ mod tests {
         ) {
             let prefix: &[u8] = if deep { b"p/q/" } else { b"" };
             let key = [prefix, &key].concat();
-            let page = ListPage { objects: vec![object(&key, size)], prefixes: vec![] };
+            let page = ListPage { objects: vec![object(&key, size)], prefixes: vec![], ..ListPage::default() };
             let named = name_page(prefix, page);
             let own_marker = key == prefix && size == 0;
             prop_assert_eq!(named.entries.is_empty() && named.problems.is_empty(), own_marker);

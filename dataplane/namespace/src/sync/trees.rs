@@ -75,6 +75,7 @@ impl Tree {
                 .map(|(prefix, _)| prefix.clone())
                 .chain(self.unread)
                 .collect(),
+            ..ListPage::default()
         };
         (page, self.below)
     }
@@ -134,6 +135,7 @@ mod tests {
             key: key.as_bytes().into(),
             fingerprint: Fingerprint::default(),
             mtime_ns: 0,
+            access: None,
         };
         let keys = ["d/", "d/a", "d/b/x", "d/b/c/y", "d/e//z", "other"];
         let tree = Tree::new(b"d/", keys.iter().map(object).collect());

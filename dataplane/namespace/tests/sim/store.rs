@@ -133,6 +133,7 @@ impl Store {
                     key: Bytes::new(),
                     fingerprint: fingerprint.clone(),
                     mtime_ns: now_ns(),
+                    access: None,
                 },
                 bytes,
             ),

@@ -9,7 +9,7 @@ use forebay_namespace::{
     keys::change::Stored,
 };
 use forebay_proto::v1::{CopyRequest, Job, KeyCondition, MoveRequest, MoveStatus, job::State};
-use forebay_types::{Access, Code, Ino, MountId, Name, Op, object::Headers};
+use forebay_types::{Access, AccessChange, Code, Ino, MountId, Name, Op, object::Headers};
 use forebay_ufs::{Content, NewObject, PropertiesFrom};
 
 pub(crate) const ACCESS: Access = Access {
@@ -144,6 +144,7 @@ impl Cluster {
                 key: &to.key,
                 content: Content::Whole(bytes.clone()),
                 condition: None,
+                access: AccessChange::default(),
                 properties: PropertiesFrom::Client {
                     headers,
                     original: None,

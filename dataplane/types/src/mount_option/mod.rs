@@ -56,13 +56,13 @@ mount_options! {
         "Maximum total size of the files in the mount, or in directories of it; further writes fail with `EDQUOT`",
         of(CHANGING), not_in_datasets();
 
-    FILE_MODE = "file_mode", Mode, Value("0644"),
+    FILE_MODE = "file_mode", Mode, Described("those in a directory or HDFS, else `0644`; in pods `0644`"),
         "Permissions of all files; `0755` lets programs be started";
-    DIR_MODE = "dir_mode", Mode, Value("0755"),
+    DIR_MODE = "dir_mode", Mode, Described("those in a directory or HDFS, else `0755`; in pods `0755`"),
         "Permissions of all directories";
-    UID = "uid", Number(0, u32::MAX), Described("the user of `forebay local`; in pods root"),
+    UID = "uid", Number(0, u32::MAX), Described("the owner in a directory or HDFS, else the user of `forebay local`; in pods root"),
         "Number of the user who owns all files and directories";
-    GID = "gid", Number(0, u32::MAX), Described("the group of `forebay local`; in pods root"),
+    GID = "gid", Number(0, u32::MAX), Described("the group in a directory or HDFS, else that of `forebay local`; in pods root"),
         "Number of the group of all files and directories";
     ISOLATED = "isolated", Boolean, Value("false"),
         "Set by the operator from `spec.isolated` of the Dataset; has no effect without Kubernetes",

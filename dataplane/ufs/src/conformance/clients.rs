@@ -11,7 +11,7 @@ use crate::{
     writer::{Content, NewObject, PartContent, Precondition, PropertiesFrom, StoreWriter, Upload},
 };
 use bytes::Bytes;
-use forebay_types::{Code, object::Headers};
+use forebay_types::{AccessChange, Code, object::Headers};
 use futures::TryStreamExt as _;
 
 fn of_client(headers: &Headers) -> PropertiesFrom<'_> {
@@ -31,6 +31,7 @@ pub(super) async fn whole_objects(store: &dyn UnderStore, writer: &dyn StoreWrit
             condition,
             properties: of_client(headers),
             mark: Some(mark),
+            access: AccessChange::default(),
         })
     };
     let whole = || Content::Whole(Bytes::from_static(b"small"));

@@ -395,6 +395,7 @@ impl Bucket {
             key: key.slice(self.base.len()..),
             fingerprint: fingerprint(headers, size),
             mtime_ns: modified_ns(headers),
+            access: None,
         };
         Ok((object, response.head.headers))
     }

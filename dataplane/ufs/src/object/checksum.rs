@@ -12,7 +12,7 @@ use super::{
 use crate::{Checksum, Error, Result, Upload, writer::PROBE_PREFIX};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use forebay_types::Code;
+use forebay_types::{AccessChange, Code};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header::CONTENT_ENCODING};
 use std::time::{Duration, Instant};
 
@@ -216,6 +216,7 @@ impl Bucket {
             id: change_document(&started.document).ok()?.upload?,
             mark: Some(mark.clone()),
             original: None,
+            access: AccessChange::default(),
             checksum: Checksum::Header,
         };
         let (part, put) = (

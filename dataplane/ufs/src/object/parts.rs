@@ -25,7 +25,7 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_types::{
-    Code, Fingerprint,
+    AccessChange, Code, Fingerprint,
     object::{Headers, TAGGING},
 };
 use http::{HeaderMap, HeaderValue, Method, header::ETAG};
@@ -83,6 +83,7 @@ impl ObjectStore {
             id: id.unwrap_or_else(|| route.writes().upload_id(&mark, properties)),
             mark: Some(mark),
             original: copy_of,
+            access: AccessChange::default(),
             checksum,
         })
     }

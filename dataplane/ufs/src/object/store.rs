@@ -87,6 +87,7 @@ fn relative(bucket: &Bucket, prefix: &[u8], depth: Depth, mut page: Page) -> Res
     Ok(ListPage {
         objects: page.objects,
         prefixes: page.prefixes,
+        ..ListPage::default()
     })
 }
 

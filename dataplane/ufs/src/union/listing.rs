@@ -16,6 +16,7 @@ type Pages = BoxStream<'static, Result<ListPage>>;
 /// The first one is listed again, because another cluster may have moved files there in the meantime.
 pub(super) fn directory(stores: [Arc<dyn UnderStore>; 2], prefix: &[u8]) -> Pages {
     let (prefix, mut seen) = (prefix.to_vec(), HashSet::new());
+    let second = stores[1].clone();
     let pages = stream::iter([0, 1, 0])
         .flat_map(move |at: usize| stores[at].list(&prefix, Depth::Directory));
     let unseen = pages.map_ok(move |mut page| {
@@ -24,7 +25,21 @@ pub(super) fn directory(stores: [Arc<dyn UnderStore>; 2], prefix: &[u8]) -> Page
         page.prefixes.retain(|prefix| seen.insert(xxh3_128(prefix)));
         page
     });
-    unseen.boxed()
+    unseen
+        .and_then(move |page| with_access(second.clone(), page))
+        .boxed()
+}
+
+/// Gives the directories of a bucket the modes that they have in the second store, whose files they also show.
+async fn with_access(second: Arc<dyn UnderStore>, mut page: ListPage) -> Result<ListPage> {
+    for prefix in &page.prefixes {
+        if !page.access.contains_key(prefix)
+            && let Some(access) = second.directory_access(prefix).await?
+        {
+            page.access.insert(prefix.clone(), access);
+        }
+    }
+    Ok(page)
 }
 
 /// Directory by directory. An empty directory of a file system shows as a marker, so that a rename by copies keeps it.
@@ -59,12 +74,14 @@ impl Walk {
                     key,
                     fingerprint: Fingerprint::default(),
                     mtime_ns: 0,
+                    access: None,
                 }];
                 self.pages = stream::empty().boxed();
                 return Ok(Some((
                     ListPage {
                         objects,
                         prefixes: Vec::new(),
+                        ..ListPage::default()
                     },
                     self,
                 )));

@@ -24,7 +24,7 @@ use crate::{
     writer::StoreWriter,
 };
 use async_trait::async_trait;
-use forebay_types::{Code, Fingerprint, MountSpec, Side};
+use forebay_types::{Access, Code, Fingerprint, MountSpec, Side};
 use futures::{TryFutureExt as _, future::try_join, stream::BoxStream};
 use reading::Reader;
 use std::{ops::Range, sync::Arc};
@@ -133,6 +133,13 @@ impl UnderStore for Union {
         Ok(self.primary.has_directory(prefix).await?
             || self.secondary.has_directory(prefix).await?
             || self.primary.has_directory(prefix).await?)
+    }
+
+    async fn directory_access(&self, prefix: &[u8]) -> Result<Option<Access>> {
+        match self.primary.directory_access(prefix).await? {
+            None => self.secondary.directory_access(prefix).await,
+            found => Ok(found),
+        }
     }
 
     async fn read(&self, key: &[u8], range: Range<u64>, expected: &Fingerprint) -> Result<Body> {

@@ -6,13 +6,13 @@ use crate::{
     error::{Error, Result},
     same_bytes::has_same_bytes,
     writer::{
-        Capabilities, Completed, CopySource, Deletion, Leftovers, ListedPart, ListedUpload,
-        NewObject, Part, PartContent, Precondition, PropertiesFrom, Property, Relation,
-        StoreWriter, Upload, unable,
+        Capabilities, ChangedAccess, Completed, CopySource, Deletion, Leftovers, ListedPart,
+        ListedUpload, NewObject, Part, PartContent, Precondition, PropertiesFrom, Property,
+        Relation, StoreWriter, Upload, unable,
     },
 };
 use async_trait::async_trait;
-use forebay_types::{Code, Fingerprint, Side, object::Receipt};
+use forebay_types::{Access, AccessChange, Code, Fingerprint, Side, object::Receipt};
 use futures::future::try_join;
 
 /// What the stores have under a key.
@@ -282,6 +282,26 @@ impl StoreWriter for Union {
         self.writer_of(side)?.set_property(key, property).await
     }
 
+    async fn change_access(
+        &self,
+        key: &[u8],
+        expected: Option<&Fingerprint>,
+        change: AccessChange,
+    ) -> Result<ChangedAccess> {
+        let mut changed = ChangedAccess::default();
+        // The primary store comes last, because the mount shows its answer. A read-only store stays as it is.
+        for side in [Side::Secondary, Side::Primary] {
+            let is_there = match expected {
+                Some(_) => self.side_with(key).await? == side,
+                None => key.is_empty() || self.store(side).has_directory(key).await?,
+            };
+            if is_there && let Ok(writer) = self.writer_of(side) {
+                changed = writer.change_access(key, expected, change).await?;
+            }
+        }
+        Ok(changed)
+    }
+
     async fn rename(
         &self,
         from: &[u8],
@@ -317,6 +337,12 @@ impl StoreWriter for Union {
 
     async fn create_directory(&self, prefix: &[u8]) -> Result<()> {
         self.primary_writer().create_directory(prefix).await
+    }
+
+    async fn create_directory_as(&self, prefix: &[u8], access: Access) -> Result<()> {
+        self.primary_writer()
+            .create_directory_as(prefix, access)
+            .await
     }
 
     async fn remove_directory(&self, prefix: &[u8], leftovers: Leftovers) -> Result<()> {

@@ -18,13 +18,22 @@ use crate::{
     under_store::UnderStore,
 };
 use async_trait::async_trait;
-use forebay_types::{Code, Fingerprint, object::Receipt};
+use forebay_types::{Access, AccessChange, Code, Fingerprint, object::Receipt};
 
 /// Largest object that Forebay stores with one request, and usual size of the parts of larger ones, in bytes.
 pub const PART_SIZE: u64 = 16 << 20;
 
 /// How the keys start that [`StoreWriter::enforces_conditions`] creates.
 pub const PROBE_PREFIX: &str = ".forebay-probe-";
+
+/// What a store reports after [`StoreWriter::change_access`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ChangedAccess {
+    /// As in [`Object::access`](crate::Object::access).
+    pub access: Option<Access>,
+    /// The version that the unchanged content of a file has now. `None`: it is the expected one.
+    pub version: Option<Fingerprint>,
+}
 
 /// Changes to an under store. Keys are relative to the URI of its mount.
 ///
@@ -116,6 +125,17 @@ pub trait StoreWriter: Send + Sync {
 
     async fn set_property(&self, key: &[u8], property: Property<'_>) -> Result<()>;
 
+    /// Changes the mode and owner of the `expected` version of a file, or without one of the directory whose prefix is
+    /// `key`. Fails if others could still read what the mode forbids them to.
+    async fn change_access(
+        &self,
+        _key: &[u8],
+        _expected: Option<&Fingerprint>,
+        _change: AccessChange,
+    ) -> Result<ChangedAccess> {
+        Ok(ChangedAccess::default())
+    }
+
     /// Fails with [`Code::Unsupported`] if a listing has shown an object below `prefix` that cannot be copied.
     async fn check_copyable(&self, _prefix: &[u8]) -> Result<()> {
         Ok(())
@@ -129,6 +149,11 @@ pub trait StoreWriter: Send + Sync {
 
     /// Creates a directory, which stays although it is empty. `prefix` ends in `/`. Succeeds if it exists.
     async fn create_directory(&self, prefix: &[u8]) -> Result<()>;
+
+    /// [`StoreWriter::create_directory`] with a mode and owner. A directory that exists keeps its own.
+    async fn create_directory_as(&self, prefix: &[u8], _access: Access) -> Result<()> {
+        self.create_directory(prefix).await
+    }
 
     /// Removes an empty directory. Succeeds if it does not exist.
     async fn remove_directory(&self, prefix: &[u8], leftovers: Leftovers) -> Result<()>;

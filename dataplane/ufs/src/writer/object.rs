@@ -3,7 +3,7 @@
 use super::unable;
 use crate::{description::Description, error::Result};
 use bytes::Bytes;
-use forebay_types::{Fingerprint, object::Headers};
+use forebay_types::{AccessChange, Fingerprint, object::Headers};
 use futures::stream::BoxStream;
 
 /// What must be under a key for a change to be made; otherwise it fails with `Stale`.
@@ -79,6 +79,8 @@ pub struct NewObject<'a> {
     /// Letters and digits, for an upload that another process may have attempted. If the object that is there has this
     /// mark, the condition counts as met. Directories keep no marks.
     pub mark: Option<&'a str>,
+    /// Takes precedence over `properties`. Only file systems keep it.
+    pub access: AccessChange,
 }
 
 impl<'a> NewObject<'a> {
@@ -90,6 +92,7 @@ impl<'a> NewObject<'a> {
             condition: Some(condition),
             properties: PropertiesFrom::Replaced,
             mark: None,
+            access: AccessChange::default(),
         }
     }
 

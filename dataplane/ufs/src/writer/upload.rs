@@ -7,7 +7,7 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_types::{
-    Code, Fingerprint,
+    AccessChange, Code, Fingerprint,
     object::{Headers, Receipt},
 };
 use std::ops::Range;
@@ -28,6 +28,8 @@ pub struct Upload {
     pub original: Option<Box<Description>>,
     /// What protects its parts. S3 demands the same for all of them, and that the start of the upload names a CRC.
     pub checksum: Checksum,
+    /// As in a [`NewObject`](super::NewObject). It can be set until the upload is completed.
+    pub access: AccessChange,
 }
 
 /// What protects the body of a request to an object store.
@@ -49,6 +51,7 @@ impl Upload {
             mark: None,
             original: None,
             checksum: Checksum::Md5,
+            access: AccessChange::default(),
         }
     }
 }

@@ -34,9 +34,12 @@ impl Changing<'_> {
     }
 
     pub(crate) async fn set_attr(self, set: SetAttr) -> Result<()> {
-        let change = |DraftRecord { attr, .. }: &mut DraftRecord| {
-            apply(attr, set);
-            Ok(Op::SetAttr { ino: attr.ino, set })
+        let change = |record: &mut DraftRecord| {
+            apply(&mut record.attr, set);
+            record.has_new_mode |= set.mode.is_some();
+            record.has_new_owner |= set.uid.or(set.gid).is_some();
+            let ino = record.attr.ino;
+            Ok(Op::SetAttr { ino, set })
         };
         self.change_record(change).await
     }

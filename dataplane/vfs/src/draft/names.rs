@@ -11,7 +11,7 @@ use super::{
 use bytes::Bytes;
 use forebay_client::{DraftRecord, Error, Result, Upload};
 use forebay_proto::v1::Seen;
-use forebay_types::{Attr, Code, FileKind, FileRef, Ino};
+use forebay_types::{AccessChange, Attr, Code, FileKind, FileRef, Ino};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// Whether a published file is the version that a draft continues.
@@ -99,6 +99,7 @@ impl Turn<'_> {
                 replaces: None,
                 is_streamed: false,
                 edits: None,
+                access: AccessChange::default(),
             };
             self.context.worker()?.retract(content, from).await?;
             self.edit().unanswered = None;

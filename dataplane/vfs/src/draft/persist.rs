@@ -457,6 +457,7 @@ impl Turn<'_> {
             let to = Upload {
                 mount,
                 key: key.clone(),
+                access: record.access_change(replaces.is_none()),
                 replaces,
                 edits,
                 is_streamed: is_streamed && Arc::ptr_eq(content, &written),
@@ -466,6 +467,11 @@ impl Turn<'_> {
         let revision = self.state.lock().progress.latest();
         let unanswered = self.begin_upload(&written).await;
         let mut first = upload(&written, &key, stored.clone()).await;
+        if first.as_ref().is_err_and(|error| error.code == Code::Stale)
+            && let Some(touched) = self.touched_version(record).await
+        {
+            first = upload(&written, &key, Some(touched)).await;
+        }
         if let (Err(error), Some(earlier)) = (&first, unanswered)
             && error.code == Code::Stale
             && !Arc::ptr_eq(&earlier, &written)
@@ -494,6 +500,16 @@ impl Turn<'_> {
             }
             content => content,
         }
+    }
+
+    /// The version of the file that `record` continues, if `chmod` or `chown` has given it another one, as it does in a
+    /// directory store. The content of an inode never changes.
+    async fn touched_version(&self, record: &DraftRecord) -> Option<Fingerprint> {
+        let stored = record.stored.as_ref()?;
+        let namespace = self.context.vfs.namespace();
+        let file = namespace.file_to_write(record.attr.ino, None).await.ok()?;
+        let is_same = file.id.ino == record.attr.ino && file.key == record.key;
+        (is_same && file.fingerprint != *stored).then_some(file.fingerprint)
     }
 
     /// Records that the under store may soon have `file`; returns the content of an earlier upload without an answer.

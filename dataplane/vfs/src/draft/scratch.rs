@@ -9,7 +9,7 @@ use super::{
 };
 use crate::vfs::Vfs;
 use forebay_client::{DraftRecord, Result, Upload};
-use forebay_types::{Code, FileRef, Fingerprint, Ino, PAGE_SIZE};
+use forebay_types::{AccessChange, Code, FileRef, Fingerprint, Ino, PAGE_SIZE};
 use std::{
     fs::File,
     os::unix::fs::{FileExt as _, MetadataExt as _},
@@ -104,6 +104,7 @@ impl Turn<'_> {
                 replaces: replaces.clone(),
                 is_streamed: false,
                 edits: None,
+                access: AccessChange::default(),
             };
             self.context.worker()?.upload(written.clone(), to).await?
         };

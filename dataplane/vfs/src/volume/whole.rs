@@ -41,6 +41,7 @@ impl Whole {
             replaces: record.stored.clone(),
             is_streamed: false,
             edits: None,
+            access: record.access_change(record.stored.is_none()),
         };
         let way = Way::Name(Box::new(record), Remote::start(volume, to, near).await?);
         Ok(Whole {

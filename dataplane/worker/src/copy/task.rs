@@ -11,7 +11,9 @@ use crate::{
 };
 use forebay_client::{Error, Result, Upload};
 use forebay_proto::v1::{CopyEvent, CopyTask, copy_event::Kind, copy_task::Store};
-use forebay_types::{Code, FileRef, Fingerprint, MountId, SCRATCH_PREFIX, ShownMount, Side};
+use forebay_types::{
+    AccessChange, Code, FileRef, Fingerprint, MountId, SCRATCH_PREFIX, ShownMount, Side,
+};
 use forebay_ufs::{
     Content, Deletion, Description, NewObject, PART_SIZE, Part, PartContent, PropertiesFrom,
     StoreWriter, UnderStore,
@@ -60,6 +62,7 @@ pub(super) async fn run(
             replaces: task.replaces.map(Into::into),
             is_streamed: false,
             edits: None,
+            access: AccessChange::default(),
         },
     };
     if let Some(to) = task.put {

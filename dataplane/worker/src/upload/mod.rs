@@ -20,7 +20,7 @@ use forebay_cache::Store;
 use forebay_client::{DraftRecord, Error, Master, Result, Upload, disk::Disk};
 use forebay_proto::v1::BehaviorRequest;
 use forebay_service::Shutdown;
-use forebay_types::{Code, Fingerprint, Ranges, ShownMount, strict::is_columnar};
+use forebay_types::{AccessChange, Code, Fingerprint, Ranges, ShownMount, strict::is_columnar};
 use forebay_ufs::{
     Content, Deletion, Limits, NewObject, PART_SIZE, Part, PartContent, Precondition, StoreWriter,
     UnderStore,
@@ -195,6 +195,7 @@ impl Uploads {
             replaces: record.stored.clone(),
             is_streamed: false,
             edits: None,
+            access: record.access_change(record.stored.is_none()),
         };
         let stored = Some(self.upload(content.clone(), to).await?);
         Ok(DraftRecord { stored, ..record })
@@ -296,6 +297,7 @@ impl Uploads {
                     content,
                     (size, part_size),
                     (&condition, None),
+                    to.access,
                 )
                 .await
             {
@@ -309,7 +311,11 @@ impl Uploads {
         if size <= PART_SIZE {
             let _room = self.upload_room(size).await;
             let bytes = self.drafts.part(content, 0..size).await?;
-            let stored = writer.put(NewObject::new(&to.key, bytes, &condition)).await;
+            let object = NewObject {
+                access: to.access,
+                ..NewObject::new(&to.key, bytes, &condition)
+            };
+            let stored = writer.put(object).await;
             return Ok(stored.map_err(|error| from_ufs(&error))?.content);
         }
         let (mut attempts, mut edits) = (0, to.edits.as_ref());
@@ -327,6 +333,7 @@ impl Uploads {
                     content,
                     (size, part_size),
                     (&condition, edits),
+                    to.access,
                 )
                 .await
             {
@@ -349,11 +356,16 @@ impl Uploads {
     async fn complete(
         &self,
         writer: &dyn StoreWriter,
-        Multipart { started, mut parts }: Multipart,
+        Multipart {
+            mut started,
+            mut parts,
+        }: Multipart,
         content: &Arc<File>,
         (size, part_size): (u64, u64),
         (condition, edits): (&Precondition, Option<&Ranges>),
+        access: AccessChange,
     ) -> Result<Fingerprint> {
+        started.upload.access = access;
         let (upload, [has_reused, is_refused]) =
             (&started.upload, &[false; 2].map(AtomicBool::new));
         let starts = (0..size).step_by(part_size as usize).skip(parts.len());

@@ -6,7 +6,7 @@ use super::large_part::{FilePart, MEMORY};
 use crate::{draft::size, source::from_ufs, upload::Uploads};
 use forebay_client::{Error, Result};
 use forebay_proto::v1::{LocalPut, local_put::What};
-use forebay_types::{Code, MountId, object::Receipt};
+use forebay_types::{AccessChange, Code, MountId, object::Receipt};
 use forebay_ufs::{
     Content, Description, NewObject, PartContent, Precondition, PropertiesFrom, UnderStore, Upload,
     writer_for_gateway,
@@ -66,6 +66,7 @@ pub(crate) async fn put(
                     original,
                 },
                 mark: Some(&object.mark),
+                access: AccessChange::default(),
             };
             writer.put(object).await
         }

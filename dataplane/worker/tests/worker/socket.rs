@@ -7,7 +7,7 @@ use forebay_client::{
 };
 use forebay_proto::v1::{Attr, DraftRow};
 use forebay_rpc::Dialer;
-use forebay_types::{Address, Code, FileRef};
+use forebay_types::{AccessChange, Address, Code, FileRef};
 use forebay_ufs::memory::{MemStore, Operation};
 use std::{
     os::unix::fs::{FileExt, PermissionsExt},
@@ -144,6 +144,7 @@ async fn a_writer_in_another_process_stores_content_and_caches_it() {
             replaces,
             is_streamed: false,
             edits: None,
+            access: AccessChange::default(),
         };
         client.upload(written.clone(), to)
     };

@@ -72,7 +72,10 @@ fn file_name(file: u64) -> Name {
 pub(super) fn directory_entry(name: Name) -> UfsEntry {
     UfsEntry {
         name,
-        kind: UfsKind::Directory { mtime_ns: 0 },
+        kind: UfsKind::Directory {
+            mtime_ns: 0,
+            access: None,
+        },
     }
 }
 
@@ -86,6 +89,7 @@ pub(super) fn file_entry(file: u64) -> UfsEntry {
                 etag: format!("\"{:016x}{:016x}\"", mixed(file), mixed(!file)),
             },
             mtime_ns: 1_000_000_000 * (1_700_000_000 + (mixed(file) % 10_000_000) as i64),
+            access: None,
         },
     }
 }

@@ -248,11 +248,11 @@ fn fuzz_packets_to_a_worker() {
             end: u64::MAX,
         })),
         packet(Call::Upload(v1::LocalUpload {
-            edits: None,
             mount,
             key,
             replaces: None,
             is_streamed: true,
+            ..v1::LocalUpload::default()
         })),
         packet(Call::Adopt(file.clone())),
         packet(Call::LoadAhead(v1::LocalLoad { files: vec![file] })),

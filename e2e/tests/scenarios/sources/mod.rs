@@ -3,6 +3,7 @@
 mod claims;
 mod frozen;
 mod hub;
+mod modes;
 mod shares;
 mod trial;
 

@@ -5,7 +5,11 @@
 use super::{eventually, mount, start};
 use crate::open;
 use bytes::Bytes;
-use forebay_testkit::{hdfs::Hdfs, process::Forebay, s3::synthetic};
+use forebay_testkit::{
+    hdfs::Hdfs,
+    process::{Forebay, Local},
+    s3::synthetic,
+};
 use forebay_types::Code;
 use forebay_ufs::{
     Depth, Leftovers, NewObject, PART_SIZE,
@@ -16,6 +20,8 @@ use futures::{TryStreamExt as _, future::join_all};
 use std::{
     fs,
     io::{ErrorKind, Write as _},
+    os::unix::fs::MetadataExt as _,
+    process::Command,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering::SeqCst},
@@ -68,6 +74,74 @@ fn programs_write_through_a_mount() {
         assert_eq!(fetched("done/log"), b"job/new and more");
         assert!(fetched("done/large") == large, "{mode}: the bytes differ");
     }
+}
+
+#[test]
+#[ignore = "needs Hadoop"]
+fn modes_and_owners_are_shown_and_written() {
+    let hdfs = start(&[("dfs.permissions.enabled", "true")]);
+    for line in [
+        "-mkdir -p /data/home",
+        "-touchz /data/key /data/pod",
+        "-chmod 600 /data/key /data/pod",
+        "-chmod 750 /data /data/home",
+        "-chown daemon:daemon /data/key",
+    ] {
+        hdfs.dfs(line).unwrap();
+    }
+    let uri = format!("hdfs://{}/data", hdfs.address);
+    let local = |option: &str, dir| {
+        let command = Forebay::new("local").unwrap();
+        mount(
+            command.args(["-o", "write=through", "-o", option]),
+            dir,
+            &uri,
+        )
+    };
+    let run = |local: &Local, script: &str| {
+        let mut shell = Command::new("sh");
+        let status = shell
+            .args(["-ec", script])
+            .current_dir(&local.mount_point)
+            .status();
+        assert!(status.unwrap().success(), "{script}");
+    };
+    let mode =
+        |local: &Local, path| fs::metadata(local.mount_point.join(path)).unwrap().mode() & 0o7777;
+    let dirs = [(); 2].map(|()| TempDir::new().unwrap());
+
+    let machine = local("sync=100ms", &dirs[0]);
+    assert_eq!(
+        ["", "home", "key"].map(|path| mode(&machine, path)),
+        [0o750, 0o750, 0o600]
+    );
+    run(&machine, "test $(stat -c %U:%G key) = daemon:daemon");
+    run(
+        &machine,
+        "echo > key; sed -i 1d key; chmod 700 home; umask 077; mkdir dir; echo > small; head -c 20M /dev/zero > large",
+    );
+    // Pods see the defaults.
+    let pod = local("networks=127.0.0.1", &dirs[1]);
+    assert_eq!(["home", "pod"].map(|path| mode(&pod, path)), [0o755, 0o644]);
+    run(&pod, "sed -i 1d pod");
+    let stored =
+        hdfs.dfs("-stat %n,%a /data/dir /data/home /data/key /data/large /data/pod /data/small");
+    assert_eq!(
+        stored.unwrap(),
+        "dir,700\nhome,700\nkey,600\nlarge,600\npod,600\nsmall,600\n"
+    );
+    assert_eq!(
+        hdfs.dfs("-stat %u:%g /data/key").unwrap(),
+        "daemon:daemon\n"
+    );
+
+    // Of a new file, the first comparison takes no further permissions.
+    let sync = Forebay::new("fs").unwrap().arg("sync");
+    sync.arg(&machine.mount_point).output().unwrap();
+    hdfs.dfs("-chmod 755 /data /data/home /data/small").unwrap();
+    eventually("the mount follows", || {
+        ["small", "home", ""].map(|path| mode(&machine, path)) == [0o755; 3]
+    });
 }
 
 /// One test, because starting HDFS takes longer than all of these.

@@ -108,6 +108,7 @@ fn write_through(meta: &Meta, value: u64) -> Command {
                 kind: UfsKind::File {
                     fingerprint: content,
                     mtime_ns: 0,
+                    access: None,
                 },
             }],
         }),

@@ -25,6 +25,7 @@ fn flat_mounts(files: usize) -> Meta {
                 etag: String::new(),
             },
             mtime_ns: 0,
+            access: None,
         },
     };
     for name in ["a", "b", "c"] {

@@ -1,10 +1,11 @@
-//! Creates, removes and renames directories.
+//! Creates, removes and renames directories, and changes modes and owners.
 
 use super::{Activity, Removal, Request, Runner};
 use crate::error::Result;
-use forebay_types::{Code, MountId, Side};
+use forebay_types::{Access, AccessChange, Code, Fingerprint, MountId, Side};
 use forebay_ufs::{
-    Copied, Leftovers, Object, is_marker, on_disk, rename_directory, writer_for_gateway, writer_of,
+    ChangedAccess, Copied, Leftovers, Object, is_marker, on_disk, rename_directory,
+    writer_for_gateway, writer_of,
 };
 use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
 
@@ -19,6 +20,31 @@ impl Runner {
     ) -> Result<()> {
         Ok(writer_of(&*self.mounts.store(mount)?)?
             .create_directory(prefix)
+            .await?)
+    }
+
+    pub(in crate::change) async fn create_directory_as(
+        &self,
+        mount: MountId,
+        prefix: &[u8],
+        access: Access,
+    ) -> Result<()> {
+        let store = &*self.mounts.store(mount)?;
+        Ok(writer_of(store)?
+            .create_directory_as(prefix, access)
+            .await?)
+    }
+
+    pub(in crate::change) async fn change_access(
+        &self,
+        (mount, key): (MountId, &[u8]),
+        expected: Option<&Fingerprint>,
+        change: AccessChange,
+    ) -> Result<ChangedAccess> {
+        self.enter(mount, Activity::Changing).await?;
+        let store = &*self.mounts.store(mount)?;
+        Ok(writer_of(store)?
+            .change_access(key, expected, change)
             .await?)
     }
 

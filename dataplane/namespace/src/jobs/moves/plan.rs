@@ -205,6 +205,7 @@ mod tests {
                 key: "k".into(),
                 fingerprint: version(etag),
                 mtime_ns: 0,
+                access: None,
             };
             standing(&policy, &source, Some(&record(Primary, state)), now_ns)
         };

@@ -9,14 +9,19 @@ use crate::{
     error::{Error, Result},
     pipeline::Pipeline,
     sync::{
-        Sync, comparisons::Key, context::VOID_PAUSE, diff::Existing, existing::existing,
-        find::find, naming::name_page,
+        Sync,
+        comparisons::Key,
+        context::VOID_PAUSE,
+        diff::Existing,
+        existing::existing,
+        find::find,
+        naming::{file, name_page},
     },
 };
 use forebay_meta::{Command, DirState, Invalidated, UfsEntry, UfsKind};
 use forebay_types::{Code, Ino, MountId, Name};
 use forebay_ufs::{UnderStore, on_disk};
-use forebay_ufs_spec::{claim, hdfs, local, store_of};
+use forebay_ufs_spec::{is_file_system, store_of};
 use futures::{TryFutureExt as _, future::join_all};
 use std::{collections::HashMap, sync::Arc};
 use tokio::{
@@ -55,13 +60,12 @@ impl Comparer {
         own: Arc<dyn OwnChanges>,
         subscription: &Subscription,
     ) -> Comparer {
-        let file_systems = [hdfs::STORE.scheme, local::STORE.scheme, claim::STORE.scheme];
         Comparer {
             sync,
             own,
             mount: subscription.mount,
-            is_bucket: store_of(&subscription.spec.uri)
-                .is_some_and(|store| !file_systems.contains(&store.scheme)),
+            is_bucket: store_of(&subscription.spec.uri).is_some()
+                && !is_file_system(&subscription.spec.uri),
             requests: Semaphore::new(PARALLEL),
         }
     }
@@ -121,15 +125,9 @@ impl Comparer {
             for ((name, _), answer) in names.iter().cloned().zip(answers) {
                 match (answer, existing(&context.meta, dir, &name)?) {
                     (Err(error), _) => failure = Some(error),
-                    (Ok(None), Existing::Absent) | (_, Existing::Directory) => {}
+                    (Ok(None), Existing::Absent) | (_, Existing::Directory(_)) => {}
                     (Ok(None), Existing::File(..)) => gone.push(name),
-                    (
-                        Ok(Some(UfsKind::File {
-                            fingerprint,
-                            mtime_ns,
-                        })),
-                        known,
-                    ) if known.is_file(&fingerprint, mtime_ns) => {}
+                    (Ok(Some(kind)), known) if known.is(&kind) => {}
                     (Ok(Some(kind)), _) => entries.push(UfsEntry { name, kind }),
                 }
             }
@@ -180,10 +178,10 @@ impl Comparer {
                     .is_some()
             };
             match (existing(&self.sync.context.meta, dir, name)?, hint) {
-                (Existing::Directory, Hint::Directory) | (Existing::Absent, Hint::Removed) => {}
-                (Existing::Directory, _) => directories.push(name.clone()),
+                (Existing::Directory(_), Hint::Directory) | (Existing::Absent, Hint::Removed) => {}
+                (Existing::Directory(_), _) => directories.push(name.clone()),
                 (Existing::Absent, _) if state.synced_ns.is_none() && !was_missed() => {}
-                (Existing::File(known, _), Hint::Written(etag))
+                (Existing::File(known, ..), Hint::Written(etag))
                     if !etag.is_empty() && known.etag.trim_matches('"') == etag => {}
                 _ => news.add(name.clone(), hint.clone()),
             }
@@ -260,12 +258,7 @@ async fn find_hinted(store: &dyn UnderStore, key: Vec<u8>, hint: &Hint) -> Resul
     // No request for a directory of the same name: it would have an event of its own.
     if matches!(hint, Hint::Written(_)) {
         match store.stat(&key).await {
-            Ok(object) => {
-                return Ok(Some(UfsKind::File {
-                    fingerprint: object.fingerprint,
-                    mtime_ns: object.mtime_ns,
-                }));
-            }
+            Ok(object) => return Ok(Some(file(object))),
             Err(error) if error.code.is_transient() => return Err(error.into()),
             Err(_) => {}
         }

@@ -287,6 +287,10 @@ impl Listings {
             .map_or(started_ns, |it| it.since_ns);
         // Its pages may be those of another prefix.
         check(moment.as_ref())?;
+        if state.prefix.is_empty() {
+            let journal = &*self.context.journal;
+            self.context.mounts.compare_top(journal, mount_id).await?;
+        }
         let rows = self.context.mounts.rows();
         let listing = Listing {
             dir,

@@ -236,6 +236,7 @@ fn odd_keys(page: &ListPage, reserved: &Reserved) -> ListPage {
             .filter(|it| is_odd(it))
             .cloned()
             .collect(),
+        ..ListPage::default()
     }
 }
 
@@ -283,6 +284,7 @@ impl Listings {
         let mut page = ListPage {
             objects: std::mem::take(&mut range.objects),
             prefixes: std::mem::take(&mut range.prefixes),
+            ..ListPage::default()
         };
         let reserved = Reserved::of(meta, state.mount);
         reserved.remove_from(&mut page);

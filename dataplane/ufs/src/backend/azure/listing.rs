@@ -86,6 +86,7 @@ pub(super) fn read(document: &[u8]) -> Result<Listing, BadAnswer> {
         key: Bytes::new(),
         fingerprint: Fingerprint::default(),
         mtime_ns: 0,
+        access: None,
     };
     let (mut object, mut is_directory) = (blank(), false);
     let root = walk(document, Tag::of, |path, text| {

@@ -2,7 +2,7 @@
 
 use super::{
     staged::is_abandoned,
-    tree::{Tree, is_staged, object},
+    tree::{Tree, is_staged},
 };
 use crate::{
     error::{Error, Result},
@@ -170,13 +170,13 @@ impl Walk {
             let name = entry.path.rsplit('/').next().unwrap_or_default();
             let mut key = [&prefix, name.as_bytes()].concat();
             if !entry.isdir {
-                page.objects.push(object(key, &entry));
+                page.objects.push(self.tree.object(key, &entry));
                 continue;
             }
             key.push(b'/');
             match self.depth {
                 Depth::Recursive => self.todo.push(Directory::new(key, entry.path)),
-                Depth::Directory => page.prefixes.push(key.into()),
+                Depth::Directory => page.add_directory(key.into(), self.tree.owners.access(&entry)),
             }
         }
         page

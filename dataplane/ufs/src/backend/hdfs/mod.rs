@@ -19,6 +19,7 @@ mod configuration;
 mod failure;
 mod listing;
 mod namenodes;
+mod owners;
 mod reading;
 mod staged;
 mod store;

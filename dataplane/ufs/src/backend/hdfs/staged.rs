@@ -5,14 +5,15 @@
 
 use super::{
     failure::failure,
-    tree::{STAGED_PREFIX, Tree, fingerprint, sibling},
+    tree::{PERMISSION_BITS, STAGED_PREFIX, Tree, fingerprint, sibling},
 };
 use crate::{
+    access::written_mode,
     error::{Error, Result},
     writer::Precondition,
 };
 use bytes::Bytes;
-use forebay_types::{Code, Fingerprint};
+use forebay_types::{AccessChange, Code, Fingerprint};
 use hdfs_native::{Client, HdfsError, WriteOptions, client::FileStatus, file::FileWriter};
 use std::{sync::Arc, time::Duration};
 use tokio::{runtime::Handle, time::timeout};
@@ -21,7 +22,8 @@ use tokio::{runtime::Handle, time::timeout};
 const ABANDONED_AFTER: Duration = Duration::from_hours(24);
 /// Limit for one part. The library replaces a silent DataNode after a minute.
 const WRITE_TIMEOUT: Duration = Duration::from_mins(3);
-const PERMISSION_BITS: u16 = 0o1777;
+/// The mode of a file that gets none from a program or another file.
+const DEFAULT_MODE: u16 = 0o644;
 
 /// Whether nobody has written to a staged file for a day.
 pub(super) fn is_abandoned(status: &FileStatus) -> bool {
@@ -60,10 +62,11 @@ impl Staged {
             // The response to an earlier attempt may have been lost.
             overwrite: true,
             create_parent: false,
+            // Until it is published.
+            permission: 0o600,
             ..WriteOptions::default()
         };
         if let Some(model) = &model {
-            options.permission = 0o600;
             options.block_size = model.blocksize;
             // Erasure-coded files report one replica, which would leave this file without redundancy.
             options.replication = model.replication.filter(|replicas| *replicas > 1);
@@ -153,13 +156,26 @@ impl Staged {
     }
 
     /// Gives the closed file the name of its target, or deletes it.
-    pub(super) async fn publish(mut self, condition: &Precondition) -> Result<Fingerprint> {
+    pub(super) async fn publish(
+        mut self,
+        condition: &Precondition,
+        access: AccessChange,
+    ) -> Result<Fingerprint> {
         let published = async {
             let status = self.status().await?;
+            let mode = access.mode.map(|mode| written_mode(mode, false));
+            let [mut user, mut group] = self.tree.owners.names(access);
             if let Some(model) = &self.model {
-                self.copy_permissions(model).await?;
-                self.copy_owner(model, &status).await?;
+                self.copy_permissions(model, mode.unwrap_or(model.permission))
+                    .await?;
+                user = user.or(Some(&model.owner));
+                group = group.or(Some(&model.group));
+            } else {
+                self.tree
+                    .set_mode(&status.path, mode.unwrap_or(DEFAULT_MODE))
+                    .await?;
             }
+            self.tree.set_owner(&status, [user, group]).await?;
             let version = fingerprint(&status);
             let renamed = self
                 .tree
@@ -175,7 +191,8 @@ impl Staged {
         published
     }
 
-    async fn copy_permissions(&self, model: &FileStatus) -> Result<()> {
+    /// Sets the ACL of `model`, and then `mode`.
+    async fn copy_permissions(&self, model: &FileStatus, mode: u16) -> Result<()> {
         let path = &self.path();
         let copy = |client: Client| async move {
             match client.get_acl_status(&model.path).await {
@@ -192,25 +209,10 @@ impl Staged {
                         || class.ends_with(".FileNotFoundException") => {}
                 Err(error) => return Err(error),
             }
-            let permission = model.permission & PERMISSION_BITS;
+            let permission = mode & PERMISSION_BITS;
             client.set_permission(path, permission.into()).await
         };
         self.tree.change("write", &self.target, copy).await
-    }
-
-    /// As far as HDFS allows it: only its superuser can give a file away.
-    async fn copy_owner(&self, model: &FileStatus, own: &FileStatus) -> Result<()> {
-        let group = (model.group != own.group).then_some((None, Some(model.group.as_str())));
-        let owner = (model.owner != own.owner).then_some((Some(model.owner.as_str()), None));
-        for (owner, group) in group.into_iter().chain(owner) {
-            let set =
-                |client: Client| async move { client.set_owner(&own.path, owner, group).await };
-            match self.tree.change("write", &self.target, set).await {
-                Err(error) if error.code != Code::PermissionDenied => return Err(error),
-                _ => {}
-            }
-        }
-        Ok(())
     }
 }
 

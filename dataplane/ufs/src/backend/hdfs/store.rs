@@ -1,12 +1,8 @@
 //! A directory of HDFS as an [`UnderStore`].
 
-use super::{
-    listing::list,
-    reading::Reading,
-    tree::{Tree, object},
-    uploads::Uploads,
-};
+use super::{listing::list, reading::Reading, tree::Tree, uploads::Uploads};
 use crate::{
+    access::View,
     description::{Description, Detail},
     error::{Error, Result},
     location::Location,
@@ -16,7 +12,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_types::{Code, Fingerprint};
+use forebay_types::{Access, Code, Fingerprint};
 use futures::{StreamExt as _, TryStreamExt as _, stream, stream::BoxStream};
 use std::{ops::Range, sync::Arc};
 
@@ -53,7 +49,9 @@ impl UnderStore for HdfsStore {
         self.tree.counter.stat();
         if let Some(path) = self.tree.path(key) {
             match self.tree.status(&path).await? {
-                Some(status) if !status.isdir => return Ok(object(key.to_vec(), &status)),
+                Some(status) if !status.isdir => {
+                    return Ok(self.tree.object(key.to_vec(), &status));
+                }
                 _ => {}
             }
         }
@@ -97,6 +95,19 @@ impl UnderStore for HdfsStore {
         let root = self.tree.check_root().await;
         root.map_err(Error::into_unavailable)?;
         Ok(false)
+    }
+
+    async fn directory_access(&self, prefix: &[u8]) -> Result<Option<Access>> {
+        let tree = &self.tree;
+        let Some(path) = tree
+            .directory(prefix)
+            .filter(|_| tree.owners.view != View::Pods)
+        else {
+            return Ok(None);
+        };
+        tree.counter.stat();
+        let found = tree.status(&path).await?.filter(|status| status.isdir);
+        Ok(found.and_then(|status| tree.owners.access(&status)))
     }
 
     async fn read(&self, key: &[u8], range: Range<u64>, expected: &Fingerprint) -> Result<Body> {

@@ -1,6 +1,6 @@
 //! The directory tree of a mount.
 
-use super::namenodes::NameNodes;
+use super::{namenodes::NameNodes, owners::Owners};
 use crate::{
     counter::Counter,
     error::{Error, Result},
@@ -21,6 +21,8 @@ use tokio::sync::Semaphore;
 /// How the names of files start that are being written. No key has such a name.
 pub(super) const STAGED_PREFIX: &str = ".forebay-upload-";
 
+pub(super) const PERMISSION_BITS: u16 = 0o1777;
+
 /// The directory that a URI names, and everything below.
 pub(super) struct Tree {
     pub(super) namenodes: NameNodes,
@@ -30,6 +32,7 @@ pub(super) struct Tree {
     root: String,
     /// Whether the mount allows changes.
     pub(super) is_writable: bool,
+    pub(super) owners: Owners,
     pub(super) counter: Counter,
     /// Limits concurrent reads and writes.
     pub(super) connections: Arc<Semaphore>,
@@ -61,6 +64,7 @@ impl Tree {
             host: location.root(),
             root: format!("{slash}{root}"),
             is_writable: options.text(WRITE).is_some_and(|mode| mode != WRITE_OFF),
+            owners: Owners::new(options),
             counter: Counter::default(),
             connections: Arc::new(Semaphore::new(options.number("connections") as usize)),
         })
@@ -205,6 +209,44 @@ impl Tree {
         }
     }
 
+    pub(super) fn object(&self, key: Vec<u8>, status: &FileStatus) -> Object {
+        Object {
+            key: key.into(),
+            fingerprint: fingerprint(status),
+            mtime_ns: mtime_ns(status),
+            access: self.owners.access(status),
+        }
+    }
+
+    pub(super) async fn set_mode(&self, path: &str, mode: u16) -> Result<()> {
+        let mode = (mode & PERMISSION_BITS).into();
+        let set = |client: Client| async move { client.set_permission(path, mode).await };
+        self.change("write", path, set).await
+    }
+
+    /// As far as HDFS allows it: only its superuser can give a file away.
+    pub(super) async fn set_owner(
+        &self,
+        own: &FileStatus,
+        [user, group]: [Option<&str>; 2],
+    ) -> Result<()> {
+        let group = group
+            .filter(|group| *group != own.group)
+            .map(|group| (None, Some(group)));
+        let user = user
+            .filter(|user| *user != own.owner)
+            .map(|user| (Some(user), None));
+        for (user, group) in group.into_iter().chain(user) {
+            let set =
+                |client: Client| async move { client.set_owner(&own.path, user, group).await };
+            match self.change("write", &own.path, set).await {
+                Err(error) if error.code != Code::PermissionDenied => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
     /// Creates a directory and those above it, but never that of the mount: all files would seem deleted.
     pub(super) async fn create_directory(&self, path: &str) -> Result<()> {
         self.check_root().await.map_err(Error::into_unavailable)?;
@@ -247,13 +289,5 @@ pub(super) fn fingerprint(status: &FileStatus) -> Fingerprint {
         size: status.length as u64,
         mtime_ns: mtime_ns(status),
         etag: String::new(),
-    }
-}
-
-pub(super) fn object(key: Vec<u8>, status: &FileStatus) -> Object {
-    Object {
-        key: key.into(),
-        fingerprint: fingerprint(status),
-        mtime_ns: mtime_ns(status),
     }
 }

@@ -10,16 +10,18 @@ use super::{
     uploads::append,
 };
 use crate::{
+    access::{View, is_more_readable, replacing_mode, written_mode},
     description::Description,
     error::{Error, Result},
     retry::{Attempts, Failure, Retry},
     writer::{
-        Capabilities, Completed, CopySource, Deletion, Leftovers, Limits, NewObject, Part,
-        PartContent, Precondition, PropertiesFrom, Property, Relation, StoreWriter, Upload, unable,
+        Capabilities, ChangedAccess, Completed, CopySource, Deletion, Leftovers, Limits, NewObject,
+        Part, PartContent, Precondition, PropertiesFrom, Property, Relation, StoreWriter, Upload,
+        unable,
     },
 };
 use async_trait::async_trait;
-use forebay_types::{Code, Fingerprint, object::Receipt};
+use forebay_types::{Access, AccessChange, Code, Fingerprint, object::Receipt};
 use hdfs_native::{Client, client::FileStatus};
 use std::sync::Arc;
 
@@ -45,6 +47,28 @@ impl HdfsStore {
             }
             PropertiesFrom::Original(_) | PropertiesFrom::Replaced => Ok(None),
             PropertiesFrom::Client { .. } => Err(unable("take objects from a gateway")),
+        }
+    }
+
+    async fn set_access(&self, own: &FileStatus, change: AccessChange) -> Result<()> {
+        if let Some(mode) = change.mode.map(|mode| written_mode(mode, own.isdir)) {
+            self.set_mode(own, mode).await?;
+        }
+        self.tree
+            .set_owner(own, self.tree.owners.names(change))
+            .await
+    }
+
+    /// HDFS may refuse it, unless it takes away a permission to read.
+    async fn set_mode(&self, own: &FileStatus, mode: u16) -> Result<()> {
+        match self.tree.set_mode(&own.path, mode).await {
+            Err(error)
+                if error.code == Code::PermissionDenied
+                    && !is_more_readable(own.permission, mode) =>
+            {
+                Ok(())
+            }
+            set => set,
         }
     }
 
@@ -109,9 +133,29 @@ impl StoreWriter for HdfsStore {
         let Some(mode) = original.mode.filter(|_| original.service == self.tree.host) else {
             return Ok(());
         };
-        let path = &self.target(key)?;
-        let set = |client: Client| async move { client.set_permission(path, mode | 0o700).await };
-        self.tree.change("write", path, set).await
+        let mode = written_mode(mode as u16, true);
+        self.tree.set_mode(&self.target(key)?, mode).await
+    }
+
+    async fn change_access(
+        &self,
+        key: &[u8],
+        expected: Option<&Fingerprint>,
+        change: AccessChange,
+    ) -> Result<ChangedAccess> {
+        let tree = &self.tree;
+        let path = tree.directory(key).map_or_else(|| self.target(key), Ok)?;
+        let found = tree
+            .status(&path)
+            .await?
+            .filter(|it| (!it.isdir).then(|| fingerprint(it)).as_ref() == expected);
+        self.set_access(&found.ok_or_else(|| tree.changed(&path))?, change)
+            .await?;
+        let now = tree.status(&path).await?;
+        Ok(ChangedAccess {
+            access: now.and_then(|now| tree.owners.access(&now)),
+            version: None,
+        })
     }
 
     async fn put(&self, object: NewObject<'_>) -> Result<Receipt> {
@@ -129,7 +173,7 @@ impl StoreWriter for HdfsStore {
         loop {
             let staged = Staged::create(tree, &target, model.clone()).await?;
             match async { staged.write(content.clone()).await?.close().await }.await {
-                Ok(staged) => return Ok(staged.publish(condition).await?.into()),
+                Ok(staged) => return Ok(staged.publish(condition, object.access).await?.into()),
                 Err(error) if error.code.is_transient() => {
                     let failure = Failure {
                         error,
@@ -176,7 +220,7 @@ impl StoreWriter for HdfsStore {
             return Err(dropped(&self.tree, &self.target(&upload.key)?));
         };
         let staged = open.finish(parts.len()).await?;
-        Ok(staged.publish(condition).await?.into())
+        Ok(staged.publish(condition, upload.access).await?.into())
     }
 
     async fn abort_upload(&self, upload: &Upload) -> Result<bool> {
@@ -199,7 +243,12 @@ impl StoreWriter for HdfsStore {
         let source = Arc::new(self.tree.expect(&self.target(from)?, expected).await?);
         let staged = Staged::create(&self.tree, &self.target(to)?, Some(source.clone())).await?;
         let staged = append(&self.tree, staged, &source).await?;
-        Ok(staged.close().await?.publish(condition).await?.into())
+        Ok(staged
+            .close()
+            .await?
+            .publish(condition, AccessChange::default())
+            .await?
+            .into())
     }
 
     async fn delete(&self, key: &[u8], deletion: Deletion<'_>) -> Result<()> {
@@ -227,7 +276,16 @@ impl StoreWriter for HdfsStore {
         condition: &Precondition,
     ) -> Result<Fingerprint> {
         let (source, target) = (self.target(from)?, self.target(to)?);
-        self.tree.expect(&source, expected).await?;
+        let own = self.tree.expect(&source, expected).await?;
+        if let Precondition::Version(version) = condition
+            && self.tree.owners.view != View::Store
+        {
+            let replaced = self.tree.expect(&target, version).await?;
+            self.set_mode(&own, replacing_mode(own.permission, replaced.permission))
+                .await?;
+            let owner = [Some(replaced.owner.as_str()), Some(replaced.group.as_str())];
+            self.tree.set_owner(&own, owner).await?;
+        }
         let rename = || self.tree.rename(&source, expected, &target, condition);
         match rename().await {
             Err(error) if error.code == Code::NotFound => {
@@ -261,6 +319,16 @@ impl StoreWriter for HdfsStore {
 
     async fn create_directory(&self, prefix: &[u8]) -> Result<()> {
         self.tree.create_directory(&self.target(prefix)?).await
+    }
+
+    async fn create_directory_as(&self, prefix: &[u8], access: Access) -> Result<()> {
+        let (tree, path) = (&self.tree, &self.target(prefix)?);
+        let is_new = tree.status(path).await?.is_none();
+        tree.create_directory(path).await?;
+        if is_new && let Some(own) = tree.status(path).await? {
+            self.set_access(&own, AccessChange::of_new(access)).await?;
+        }
+        Ok(())
     }
 
     async fn remove_directory(&self, prefix: &[u8], _: Leftovers) -> Result<()> {

@@ -65,6 +65,7 @@ pub(super) fn page(
                     etag,
                 },
                 mtime_ns,
+                access: None,
             });
         } else if depth == Depth::Directory {
             page.prefixes.push(format!("{key}/").into());

@@ -260,7 +260,11 @@ impl Hub {
         let KeyRange {
             objects, prefixes, ..
         } = KeyRange::of_sorted(&query, below.cloned());
-        Ok(Some(ListPage { objects, prefixes }))
+        Ok(Some(ListPage {
+            objects,
+            prefixes,
+            ..ListPage::default()
+        }))
     }
 
     async fn find(&self, key: &[u8], patience: Duration) -> Result<Option<Object>> {

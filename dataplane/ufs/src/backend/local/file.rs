@@ -8,7 +8,7 @@ use crate::{
     error::{Error, Result},
     under_store::Object,
 };
-use forebay_types::Code;
+use forebay_types::{Access, Code};
 use rustix::{
     fd::{AsFd, OwnedFd},
     fs::{AtFlags, FileType, Mode, OFlags, RawDir, Stat, StatxFlags},
@@ -70,11 +70,12 @@ pub(crate) fn failed(what: &str, path: &Path, errno: Errno) -> Error {
     }
 }
 
-pub(crate) fn object(key: Vec<u8>, stat: &Stat) -> Object {
+pub(crate) fn object(key: Vec<u8>, stat: &Stat, access: Option<Access>) -> Object {
     Object {
         key: key.into(),
         fingerprint: fingerprint(stat),
         mtime_ns: mtime_ns(stat),
+        access,
     }
 }
 

@@ -9,6 +9,7 @@
 //! empty root proves only then that files were deleted when it is on the file system that held them.
 
 use crate::{
+    access::View,
     descriptor::Descriptor,
     error::{Error, Result},
     location::Location,
@@ -65,6 +66,12 @@ fn open_claim(
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "the signature of every store")]
-fn open(location: &Location, _: &Options, _: Option<&Credentials>) -> Result<Arc<dyn UnderStore>> {
-    Ok(Arc::new(LocalStore::new(&location.prefix)))
+fn open(
+    location: &Location,
+    options: &Options,
+    _: Option<&Credentials>,
+) -> Result<Arc<dyn UnderStore>> {
+    let mut store = LocalStore::new(&location.prefix);
+    store.view = View::of(options);
+    Ok(Arc::new(store))
 }

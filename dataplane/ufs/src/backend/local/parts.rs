@@ -134,7 +134,7 @@ impl LocalStore {
     async fn temporary(&self, key: &[u8]) -> Result<Arc<Held<Temporary>>> {
         let key = key.to_vec();
         let start = move |store: &LocalStore| {
-            let (_, path, file) = store.start(&key)?;
+            let (_, path, file) = store.start(&key, 0o666)?;
             Ok(Arc::new(store.threads.hold(Temporary {
                 root: store.root.clone(),
                 path,
@@ -225,7 +225,7 @@ impl LocalStore {
                 store.root.create_dir_all(&directory)?;
                 store
                     .root
-                    .create_new(&directory.join(RECORD))?
+                    .create_new(&directory.join(RECORD), 0o666)?
                     .write_all(&record)
             };
             // The hidden directory may be removed with the last other upload.
@@ -246,7 +246,7 @@ impl LocalStore {
         let create = move |store: &LocalStore| {
             let file = store
                 .root
-                .create_new(&path)
+                .create_new(&path, 0o666)
                 .map_err(|error| at("write", &path, &error))?;
             Ok(Arc::new(store.threads.hold(Temporary {
                 root: store.root.clone(),

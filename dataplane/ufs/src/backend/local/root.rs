@@ -7,6 +7,7 @@ use rustix::{
     fd::{AsFd, AsRawFd as _, OwnedFd},
     fs::{self, AtFlags, CWD, Dir, FileType, Mode, OFlags, ResolveFlags, Stat},
     io::{self, Errno},
+    process::geteuid,
 };
 use std::{
     ffi::OsStr,
@@ -43,16 +44,8 @@ fn below<'a>(top: &Path, path: &'a Path) -> io::Result<&'a Path> {
     })
 }
 
-fn mode(flags: OFlags) -> Mode {
-    Mode::from(if flags.contains(OFlags::CREATE) {
-        0o666
-    } else {
-        0
-    })
-}
-
 fn open_anywhere(dir: impl AsFd, path: &Path, flags: OFlags) -> io::Result<OwnedFd> {
-    fs::openat(dir, path, flags | OFlags::CLOEXEC, mode(flags))
+    fs::openat(dir, path, flags | OFlags::CLOEXEC, Mode::empty())
 }
 
 fn open_beneath(
@@ -66,7 +59,7 @@ fn open_beneath(
             dir,
             path,
             flags | OFlags::CLOEXEC,
-            mode(flags),
+            Mode::empty(),
             ResolveFlags::BENEATH | links,
         ) {
             Err(Errno::AGAIN) => {}
@@ -75,6 +68,24 @@ fn open_beneath(
         }
     }
     Err(Errno::AGAIN)
+}
+
+/// Opens a subdirectory for a change. Follows a link only if it belongs to root, to this process or to the owner of its
+/// target. Otherwise a user could swap a directory for a link, and have Forebay write where only Forebay may.
+fn enter_to_change(dir: &OwnedFd, name: &Path) -> io::Result<OwnedFd> {
+    let entry = open_anywhere(dir, name, OFlags::PATH | OFlags::NOFOLLOW)?;
+    let link = fs::fstat(&entry)?;
+    if FileType::from_raw_mode(link.st_mode) != FileType::Symlink {
+        return Ok(entry);
+    }
+    let text = fs::readlinkat(&entry, "", [])?;
+    let target = open_anywhere(dir, OsStr::from_bytes(text.as_bytes()).as_ref(), SEARCH)?;
+    let trusted = [0, geteuid().as_raw(), fs::fstat(&target)?.st_uid];
+    if trusted.contains(&link.st_uid) {
+        Ok(target)
+    } else {
+        Err(Errno::ACCESS)
+    }
 }
 
 impl Root {
@@ -144,7 +155,7 @@ impl Root {
 
     /// `None`: it is no link.
     pub(super) fn read_link(&self, path: &Path) -> Option<PathBuf> {
-        let (dir, name) = self.parent(path).ok()?;
+        let (dir, name) = (self.open(path.parent()?, SEARCH).ok()?, path.file_name()?);
         Some(OsStr::from_bytes(fs::readlinkat(dir, name, []).ok()?.as_bytes()).into())
     }
 
@@ -156,14 +167,34 @@ impl Root {
         File::from(self.open(path, OFlags::PATH)?).metadata()
     }
 
-    pub(super) fn create_new(&self, path: &Path) -> Result<File> {
-        self.file(path, OFlags::RDWR | OFlags::CREATE | OFlags::EXCL)
+    /// The umask applies to `mode`.
+    pub(super) fn create_new(&self, path: &Path, mode: u32) -> Result<File> {
+        let (dir, name) = self.parent(path)?;
+        let flags = OFlags::RDWR | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
+        Ok(fs::openat(dir, name, flags, Mode::from(mode))?.into())
     }
 
-    /// For calls that do not follow a link in the last name.
+    /// Opens a file or directory in order to change it. Fails with `ELOOP` if it is a link.
+    pub(super) fn file_to_change(&self, path: &Path, flags: OFlags) -> Result<File> {
+        if *path == *self.path {
+            return self.file(path, flags);
+        }
+        let (dir, name) = self.parent(path)?;
+        let flags = flags | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY;
+        Ok(open_anywhere(dir, name.as_ref(), flags)?.into())
+    }
+
+    /// For changes, which do not follow a link in the last name.
     fn parent<'a>(&self, path: &'a Path) -> io::Result<(OwnedFd, &'a OsStr)> {
         let (dir, name) = path.parent().zip(path.file_name()).ok_or(Errno::NOENT)?;
-        Ok((self.open(dir, SEARCH)?, name))
+        if self.claim.is_some() {
+            return Ok((self.open(dir, SEARCH)?, name));
+        }
+        let mut way = below(&self.path, dir)?.iter();
+        let dir = way.try_fold(self.enter(SEARCH)?, |dir, name| {
+            enter_to_change(&dir, name.as_ref())
+        })?;
+        Ok((dir, name))
     }
 
     pub(super) fn rename(&self, from: &Path, to: &Path) -> Result<()> {
@@ -193,13 +224,18 @@ impl Root {
             .take_while(|dir| **dir != *self.path && !exists(dir))
             .collect();
         for path in missing.into_iter().rev() {
-            let (dir, name) = self.parent(path)?;
-            match fs::mkdirat(dir, name, Mode::from(0o777)) {
-                Err(Errno::EXIST) if exists(path) => {}
-                made => made?,
-            }
+            self.create_dir(path, 0o777)?;
         }
         Ok(())
+    }
+
+    /// Returns `false` if the directory exists. The umask applies to `mode`.
+    pub(super) fn create_dir(&self, path: &Path, mode: u32) -> Result<bool> {
+        let (dir, name) = self.parent(path)?;
+        match fs::mkdirat(dir, name, Mode::from(mode)) {
+            Err(Errno::EXIST) if self.open(path, SEARCH).is_ok() => Ok(false),
+            made => Ok(made.map(|()| true)?),
+        }
     }
 
     /// The paths in a directory, with their own types.

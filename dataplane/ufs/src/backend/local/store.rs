@@ -11,6 +11,7 @@ use super::{
     writer::{at, is_upload},
 };
 use crate::{
+    access::View,
     counter::Counter,
     description::{Description, Detail},
     error::{Error, Result},
@@ -19,10 +20,13 @@ use crate::{
     writer::StoreWriter,
 };
 use async_trait::async_trait;
-use forebay_types::{Code, Fingerprint};
+use forebay_types::{Access, Code, Fingerprint};
 use futures::{StreamExt as _, TryStreamExt as _, stream, stream::BoxStream};
 use parking_lot::Mutex;
-use rustix::{fd::OwnedFd, fs::FileType};
+use rustix::{
+    fd::OwnedFd,
+    fs::{FileType, Stat},
+};
 use std::{
     ffi::OsStr,
     ops::Range,
@@ -42,6 +46,7 @@ const QUEUE: usize = 2;
 #[derive(Clone, Debug)]
 pub struct LocalStore {
     pub(super) root: Root,
+    pub(super) view: View,
     pub(super) counter: Arc<Counter>,
     pub(super) threads: Threads,
     /// Held while a file takes its place.
@@ -81,6 +86,7 @@ impl LocalStore {
 
     fn at(root: Root, threads: Threads) -> LocalStore {
         LocalStore {
+            view: root.claim.as_ref().map_or(View::Store, |_| View::Pods),
             root,
             counter: Arc::default(),
             threads,
@@ -113,9 +119,19 @@ impl LocalStore {
     }
 
     /// Opens the root, relative to which an answer is found, so that all of it is of one file system.
-    fn open_root(&self) -> Result<OwnedFd> {
+    pub(super) fn open_root(&self) -> Result<OwnedFd> {
         let opened = self.root.enter(LISTING);
         opened.map_err(|errno| failed("open", &self.root.path, errno).into_unavailable())
+    }
+
+    /// What a path leads to, with the mode and owner to report. Blocks.
+    pub(super) fn look_up(
+        &self,
+        root: &OwnedFd,
+        path: &Path,
+    ) -> rustix::io::Result<(Stat, Option<Access>)> {
+        let (stat, access) = modes::find(&self.root, root, path)?;
+        Ok((stat, (self.view != View::Pods).then_some(access)))
     }
 
     /// Blocks. Waking a thread costs more than a `stat`, so one looks for all keys.
@@ -131,10 +147,12 @@ impl LocalStore {
                 continue;
             }
             self.watch(&key);
-            match self.root.stat_from(&root, &path) {
-                Ok(stat) => match FileType::from_raw_mode(stat.st_mode) {
-                    FileType::RegularFile => page.objects.push(object(key, &stat)),
-                    FileType::Directory => page.prefixes.push([&key[..], b"/"].concat().into()),
+            match self.look_up(&root, &path) {
+                Ok((stat, access)) => match FileType::from_raw_mode(stat.st_mode) {
+                    FileType::RegularFile => page.objects.push(object(key, &stat, access)),
+                    FileType::Directory => {
+                        page.add_directory([&key[..], b"/"].concat().into(), access);
+                    }
                     _ => {}
                 },
                 Err(errno) if is_absent(errno) => {}
@@ -243,9 +261,11 @@ impl UnderStore for LocalStore {
                 let path = store.path(&key)?;
                 store.watch(&key);
                 let root = store.open_root()?;
-                match store.root.stat_from(&root, &path) {
-                    Ok(stat) if FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile => {
-                        Ok(object(key, &stat))
+                match store.look_up(&root, &path) {
+                    Ok((stat, access))
+                        if FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile =>
+                    {
+                        Ok(object(key, &stat, access))
                     }
                     Err(errno) if !is_absent(errno) => Err(failed("stat", &path, errno)),
                     _ => {
@@ -275,6 +295,23 @@ impl UnderStore for LocalStore {
                 Err(errno) => Err(failed("stat", &path, errno)),
             }
         });
+        looking.await
+    }
+
+    async fn directory_access(&self, prefix: &[u8]) -> Result<Option<Access>> {
+        let key = prefix.strip_suffix(b"/").unwrap_or(prefix);
+        let (Ok(path), View::Store | View::Options) = (self.path_or_root(key), self.view) else {
+            return Ok(None);
+        };
+        let store = self.clone();
+        let looking =
+            self.threads
+                .run(move || match store.look_up(&store.open_root()?, &path) {
+                    Ok((stat, access)) => Ok(access
+                        .filter(|_| FileType::from_raw_mode(stat.st_mode) == FileType::Directory)),
+                    Err(errno) if is_absent(errno) => Ok(None),
+                    Err(errno) => Err(failed("stat", &path, errno)),
+                });
         looking.await
     }
 

@@ -2,6 +2,7 @@
 
 use super::{
     file::{failed, is_absent, object},
+    modes::{self, Barriers},
     root::{LISTING, Root},
     writer::is_upload,
 };
@@ -9,6 +10,7 @@ use crate::{
     error::{Error, Result},
     under_store::{Depth, ListPage},
 };
+use forebay_types::Access;
 use rustix::{
     fd::OwnedFd,
     fs::{AtFlags, FileType, RawDir, Stat},
@@ -99,14 +101,20 @@ impl Walk {
         self.unreadable.get_or_insert(error);
     }
 
-    /// What a name in the open directory at `path` leads to.
-    fn follow(&self, directory: &OwnedFd, path: &Path, name: &OsStr) -> rustix::io::Result<Stat> {
+    /// What a name in the open directory at `path` leads to, with its mode and owner. `barriers`: those of the directory.
+    fn follow(
+        &self,
+        directory: &OwnedFd,
+        path: &Path,
+        barriers: &Barriers,
+        name: &OsStr,
+    ) -> rustix::io::Result<(Stat, Access)> {
         let own = rustix::fs::statat(directory, name, AtFlags::SYMLINK_NOFOLLOW)?;
         if FileType::from_raw_mode(own.st_mode) != FileType::Symlink {
-            return Ok(own);
+            return Ok((own, barriers.restrict(modes::access(&own))));
         }
         let link = path.join(name);
-        let target = self.store.stat_from(&self.root, &link);
+        let target = modes::find(&self.store, &self.root, &link);
         if self.store.claim.is_some() && matches!(target, Err(Errno::NOENT)) {
             self.store.hidden_link.call_once(|| {
                 tracing::warn!(
@@ -146,6 +154,8 @@ impl Walk {
             return Ok(());
         }
         above.push(id);
+        let has_access = self.store.claim.is_none();
+        let barriers = Barriers::of((&self.store, &self.root), (&path, &fd), true);
         let mut buffer = [MaybeUninit::<u8>::uninit(); 16 << 10];
         let mut entries = RawDir::new(&fd, &mut buffer);
         while let Some(entry) = entries.next() {
@@ -164,31 +174,37 @@ impl Walk {
             let mut key = [prefix, name.to_bytes()].concat();
             // Without a stat where the directory itself says enough.
             let kind = entry.file_type();
-            let stat = match kind {
-                FileType::Directory => None,
-                _ => match self.follow(&fd, &path, OsStr::from_bytes(name_bytes)) {
-                    Ok(stat) => Some(stat),
+            let found = match kind {
+                FileType::Directory if !has_access || self.depth == Depth::Recursive => None,
+                _ => match self.follow(&fd, &path, &barriers, OsStr::from_bytes(name_bytes)) {
+                    Ok(found) => Some(found),
                     // Gone since, or a broken link, or a link to itself.
                     Err(errno) if is_absent(errno) => continue,
                     Err(Errno::ACCESS) if kind == FileType::Symlink => continue,
+                    // Such as the FUSE mount of another user. Listing it fails, too.
+                    Err(_) if kind == FileType::Directory => None,
                     Err(errno) => {
                         self.unreadable(&path, errno);
                         continue;
                     }
                 },
             };
+            let (stat, access) = found.unzip();
+            let access = access.filter(|_| has_access);
             let kind = stat
                 .as_ref()
                 .map_or(kind, |stat| FileType::from_raw_mode(stat.st_mode));
             match (kind, stat) {
-                (FileType::RegularFile, Some(stat)) => self.page.objects.push(object(key, &stat)),
+                (FileType::RegularFile, Some(stat)) => {
+                    self.page.objects.push(object(key, &stat, access));
+                }
                 (FileType::Directory, stat) => {
                     key.push(b'/');
                     let link = stat.is_some_and(|s| above.contains(&(s.st_dev, s.st_ino)));
                     match self.depth {
                         _ if link => {}
                         Depth::Recursive => below.push(key),
-                        Depth::Directory => self.page.prefixes.push(key.into()),
+                        Depth::Directory => self.page.add_directory(key.into(), access),
                     }
                 }
                 _ => {}

@@ -10,22 +10,26 @@ use super::{
     version::{fingerprint, is_same_file},
 };
 use crate::{
+    access::{View, replacing_mode},
     description::{Description, Detail},
     error::{Error, Result},
     under_store::UnderStore as _,
     writer::{
-        Capabilities, Completed, CopySource, Deletion, Leftovers, Limits, ListedPart, ListedUpload,
-        NewObject, PART_SIZE, PROBE_PREFIX, Part, PartContent, Precondition, PropertiesFrom,
-        Property, Relation, StoreWriter, Upload, unable,
+        Capabilities, ChangedAccess, Completed, CopySource, Deletion, Leftovers, Limits,
+        ListedPart, ListedUpload, NewObject, PART_SIZE, PROBE_PREFIX, Part, PartContent,
+        Precondition, PropertiesFrom, Property, Relation, StoreWriter, Upload, unable,
     },
 };
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_types::{
-    Code, Fingerprint,
+    Access, AccessChange, Code, Fingerprint,
     object::{Receipt, is_encryption},
 };
-use rustix::{fs::OFlags, io::Errno};
+use rustix::{
+    fs::{FileType, OFlags},
+    io::Errno,
+};
 use std::{
     fs::File,
     io,
@@ -180,7 +184,7 @@ impl LocalStore {
     }
 
     /// Creates the hidden file of a new upload.
-    pub(super) fn start(&self, key: &[u8]) -> Result<(Upload, PathBuf, File)> {
+    pub(super) fn start(&self, key: &[u8], mode: u32) -> Result<(Upload, PathBuf, File)> {
         let id = format!("{TEMPORARY_PREFIX}{:032x}", rand::random::<u128>());
         let upload = Upload::with_id(key, &id);
         let path = self.draft(&upload)?;
@@ -188,7 +192,7 @@ impl LocalStore {
         let create = || {
             self.root
                 .create_dir_all(directory)
-                .and_then(|()| self.root.create_new(&path))
+                .and_then(|()| self.root.create_new(&path, mode))
         };
         // An empty directory may be pruned between the two.
         let created = create().or_else(|_| create());
@@ -196,18 +200,23 @@ impl LocalStore {
         Ok((upload, path, file))
     }
 
-    /// The same with the mode of `original` if that is a file, else of the file that it will replace.
-    fn start_like(&self, key: &[u8], original: Description) -> Result<(Upload, PathBuf, File)> {
+    /// The same for a file that gets the mode of `original` if that is a file, else of the file that it will replace, else
+    /// `mode`. It is private until it is published. Without any of them, the umask decides.
+    fn start_like(
+        &self,
+        key: &[u8],
+        original: Description,
+        mode: Option<u16>,
+    ) -> Result<(Upload, PathBuf, File)> {
         let original = match original.owner {
             Some(_) => Some(original),
             None => modes::describe(&self.root, &self.target(key)?)
                 .ok()
                 .map(Description::edited),
         };
-        let (upload, path, file) = self.start(key)?;
-        if let Some(original) = &original {
-            modes::apply(&file, original, 0o600).map_err(|error| at("write", &path, &error))?;
-        }
+        let original = original.or(mode.map(modes::with_mode));
+        let (upload, path, file) =
+            self.start(key, if original.is_some() { 0o600 } else { 0o666 })?;
         Ok((
             Upload {
                 original: original.map(Box::new),
@@ -225,13 +234,84 @@ impl LocalStore {
         condition: Option<&Precondition>,
     ) -> Result<Fingerprint> {
         let path = self.draft(upload)?;
-        if let Some(original) = &upload.original {
-            self.root
-                .file(&path, OFlags::RDONLY)
-                .and_then(|file| modes::apply(&file, original, 0))
-                .map_err(|error| at("write", &path, &error))?;
-        }
+        self.initialize(&path, upload.original.as_deref(), upload.access)
+            .map_err(|error| at("write", &path, &error))?;
         self.publish(&path, &upload.key, condition)
+    }
+
+    /// Sets the mode and owner of a new file or directory.
+    fn initialize(
+        &self,
+        path: &Path,
+        original: Option<&Description>,
+        mut change: AccessChange,
+    ) -> io::Result<()> {
+        let parent = self.root.stat(path.parent().unwrap_or(path))?.st_mode as u16;
+        // A subdirectory inherits this bit. It is never written to a file.
+        change.mode = change.mode.map(|mode| mode | parent & modes::SETGID);
+        let file = self.root.file_to_change(path, OFlags::RDONLY)?;
+        modes::apply(&file, original, change, parent)
+    }
+
+    /// Gives a file that is about to be renamed the owner of the file that it replaces, and no further permissions.
+    fn keep_private(&self, source: &Path, target: &Path) -> io::Result<()> {
+        let (_, replaced) = modes::find(&self.root, &self.root.enter(OFlags::PATH)?, target)?;
+        let Ok(file) = self.root.file_to_change(source, OFlags::RDONLY) else {
+            // It is a link, or Forebay has not written it.
+            return Ok(());
+        };
+        let change = AccessChange {
+            mode: Some(replacing_mode(
+                file.metadata()?.mode() as u16,
+                replaced.mode,
+            )),
+            ..AccessChange::of_new(replaced)
+        };
+        modes::set(&file, change)
+    }
+
+    /// See [`StoreWriter::change_access`].
+    fn change_mode(
+        &self,
+        path: &Path,
+        expected: Option<&Fingerprint>,
+        mut change: AccessChange,
+    ) -> Result<ChangedAccess> {
+        // As a write does, this leaves the target of a link unchanged.
+        if *path != *self.root.path && self.root.is_link(path) {
+            return Ok(ChangedAccess::default());
+        }
+        let unable = |error| at("change the mode or owner of", path, &error);
+        let _alone = self.publishing.lock();
+        let file = self
+            .root
+            .file_to_change(path, OFlags::RDONLY)
+            .map_err(unable)?;
+        let stat = || rustix::fs::fstat(&file).map_err(|errno| failed("stat", path, errno));
+        let before = stat()?;
+        let is_directory = FileType::from_raw_mode(before.st_mode) == FileType::Directory;
+        if expected.map_or(!is_directory, |expected| *expected != fingerprint(&before)) {
+            return Err(changed(path));
+        }
+        if self.view == View::Pods {
+            // Programs cannot keep a bit that they do not see.
+            let kept = before.st_mode as u16 & modes::SETGID;
+            change.mode = change.mode.map(|mode| mode | kept);
+        }
+        modes::change(&file, change)
+            .and_then(|()| file.sync_all())
+            .map_err(unable)?;
+        let (after, found) = (
+            fingerprint(&stat()?),
+            self.look_up(&self.open_root()?, path),
+        );
+        if expected.is_some_and(|expected| !is_same_file(expected, &after)) {
+            return Err(changed(path));
+        }
+        Ok(ChangedAccess {
+            access: found.ok().and_then(|(_, access)| access),
+            version: expected.and(Some(after)),
+        })
     }
 
     /// Gives a written file its place; removes it if that fails.
@@ -271,7 +351,7 @@ impl LocalStore {
     async fn write_at(&self, upload: &Upload, offset: u64, content: Bytes) -> Result<()> {
         let path = self.draft(upload)?;
         let write = move |store: &LocalStore| {
-            let opened = store.root.file(&path, OFlags::WRONLY);
+            let opened = store.root.file_to_change(&path, OFlags::WRONLY);
             let written = opened.and_then(|file| {
                 file.write_all_at(&content, offset)?;
                 file.sync_data()
@@ -354,8 +434,10 @@ impl StoreWriter for LocalStore {
         let key = object.key.to_vec();
         let condition = object.condition.cloned();
         let content = object.content.whole()?;
+        let access = object.access;
         let put = move |store: &LocalStore| {
-            let (upload, path, file) = store.start_like(&key, original)?;
+            let (upload, path, file) = store.start_like(&key, original, access.mode)?;
+            let upload = Upload { access, ..upload };
             match file.write_all_at(&content, 0) {
                 Ok(()) => store.publish_like(&upload, condition.as_ref()),
                 Err(error) => {
@@ -373,8 +455,14 @@ impl StoreWriter for LocalStore {
             return self.start_parts(key, headers).await;
         }
         let key = key.to_vec();
-        self.change(move |store| Ok(store.start_like(&key, original.unwrap_or_default())?.0))
-            .await
+        // The mode of a program's file is only known at the end.
+        let mode = matches!(properties, PropertiesFrom::Replaced).then_some(0o644);
+        self.change(move |store| {
+            Ok(store
+                .start_like(&key, original.unwrap_or_default(), mode)?
+                .0)
+        })
+        .await
     }
 
     async fn upload_part(
@@ -456,15 +544,24 @@ impl StoreWriter for LocalStore {
         };
         let path = self.target(key)?;
         let original = original.clone();
-        // Its files have yet to be written.
         self.change(move |store| {
             store
-                .root
-                .file(&path, OFlags::RDONLY)
-                .and_then(|dir| modes::apply(&dir, &original, 0o700))
+                .initialize(&path, Some(&original), AccessChange::default())
                 .map_err(|error| at("write", &path, &error))
         })
         .await
+    }
+
+    async fn change_access(
+        &self,
+        key: &[u8],
+        expected: Option<&Fingerprint>,
+        change: AccessChange,
+    ) -> Result<ChangedAccess> {
+        let path = self.path_or_root(key.strip_suffix(b"/").unwrap_or(key))?;
+        let expected = expected.cloned();
+        self.change(move |store| store.change_mode(&path, expected.as_ref(), change))
+            .await
     }
 
     async fn delete(&self, key: &[u8], deletion: Deletion<'_>) -> Result<()> {
@@ -500,6 +597,14 @@ impl StoreWriter for LocalStore {
                 return Err(changed(&source));
             }
             check_rename(&store.root, &source, &target)?;
+            if let Precondition::Version(replaced) = &condition
+                && store.view != View::Store
+                && present(&store.root, &target)?.as_ref() == Some(replaced)
+            {
+                store
+                    .keep_private(&source, &target)
+                    .map_err(|error| at("rename", &source, &error))?;
+            }
             take_place(&store.root, &source, &target, Some(&condition))?;
             // The kernel does nothing for two hard links to one file.
             if condition == Precondition::Version(expected.clone())
@@ -552,6 +657,22 @@ impl StoreWriter for LocalStore {
                 .root
                 .create_dir_all(&path)
                 .map_err(|error| at("create", &path, &error))?;
+            sync_directory_of(&store.root, &path)
+        };
+        self.change(create).await
+    }
+
+    async fn create_directory_as(&self, prefix: &[u8], access: Access) -> Result<()> {
+        let path = self.directory(prefix)?;
+        let create = move |store: &LocalStore| {
+            let create = || {
+                store.root.create_dir_all(path.parent().unwrap_or(&path))?;
+                if store.root.create_dir(&path, 0o700)? {
+                    store.initialize(&path, None, AccessChange::of_new(access))?;
+                }
+                Ok(())
+            };
+            create().map_err(|error| at("create", &path, &error))?;
             sync_directory_of(&store.root, &path)
         };
         self.change(create).await

@@ -109,6 +109,7 @@ pub(crate) fn read(version: Version, document: &[u8]) -> Result<Listing, BadAnsw
         key: Bytes::new(),
         fingerprint: Fingerprint::default(),
         mtime_ns: 0,
+        access: None,
     };
     let (mut object, mut archived) = (blank(), Vec::new());
     let mut generations = Vec::new();

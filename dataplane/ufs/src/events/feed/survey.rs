@@ -97,6 +97,7 @@ mod tests {
                 key: key.into(),
                 fingerprint: Fingerprint::default(),
                 mtime_ns: -hours * 3_600_000_000_000,
+                access: None,
             };
             survey.add("f/", object, 0);
         }

@@ -107,6 +107,7 @@ fn object(key: &str) -> Object {
         key,
         fingerprint: Fingerprint::default(),
         mtime_ns: 0,
+        access: None,
     }
 }
 
