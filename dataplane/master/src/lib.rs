@@ -74,7 +74,7 @@ mod upgrade;
 mod workers;
 
 pub use forebay_namespace::mounts::OpenUnderStore;
-pub use raft::watch::HEARTBEAT as WATCH_HEARTBEAT;
+pub use raft::{stored::PrivateFile, watch::HEARTBEAT as WATCH_HEARTBEAT};
 
 /// The journal is truncated when it has grown by this many bytes.
 const FLUSH_BYTES: u64 = 64 << 20;
@@ -258,6 +258,11 @@ impl Master {
     pub fn check(dir: &Path) -> anyhow::Result<()> {
         DataDir::check(dir, "master")?;
         Stored::inspect(dir).map(drop)
+    }
+
+    /// Finds a file that others could read if the data directory of this stopped master were deleted.
+    pub fn find_private(dir: &Path) -> anyhow::Result<Option<PrivateFile>> {
+        raft::stored::find_private(dir)
     }
 
     /// Commits the usage that this leader has counted since the last full hour. To be called before it stops.

@@ -10,6 +10,7 @@ use super::{
 use crate::{
     args::CacheCommand, cluster::shown, default_dir, failure::Failure, output, tier_arg::disk_usage,
 };
+use forebay_master::{Master, PrivateFile};
 use forebay_worker::tier_layout;
 use std::{io, os::unix::ffi::OsStrExt as _, path::Path};
 
@@ -153,6 +154,20 @@ fn remove(cache: &Cache) -> Result<(), Failure> {
             "it has scratch files, which exist nowhere else: mount it again, and delete them"
                 .to_owned(),
         ));
+    }
+    match Master::find_private(&cache.data_dir.join("master"))? {
+        None => {}
+        Some(PrivateFile::At(path)) => {
+            return Err(refuse(format!(
+                "only it records that {} is private, and the next mount would let others read that: mount it again to delete such files or run 'chmod go+r' on them, or delete the directory yourself",
+                shown(&path)
+            )));
+        }
+        Some(PrivateFile::Possible) => {
+            return Err(refuse(
+                "it was not stopped in order, and may have the only record of which files are private: mount and unmount it once".to_owned(),
+            ));
+        }
     }
     let freed = output::size(size(cache));
     let failed = |error: io::Error| refuse(error.to_string());

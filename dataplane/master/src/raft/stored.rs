@@ -10,7 +10,7 @@ use forebay_kv::Kv;
 use forebay_kv_rocksdb::{Options, RocksKv};
 use forebay_meta::{Command, Proposal, legacy};
 use forebay_service::data_dir::DataDir;
-use forebay_types::Level;
+use forebay_types::{Level, Op};
 use std::{fs, io, path::Path};
 
 /// The directories of journal and tables in a data directory.
@@ -92,6 +92,48 @@ pub(crate) fn last_index(dir: &Path) -> anyhow::Result<u64> {
     };
     let last = commands(&*kv, applied + 1).last().transpose()?;
     Ok(last.map_or(applied, |(index, _)| index))
+}
+
+/// A file or directory whose mode keeps others from reading it, and is only in the metadata.
+#[derive(Debug)]
+pub enum PrivateFile {
+    At(Vec<u8>),
+    /// The master was killed, and its journal sets such a mode. The next start finds out whether that still counts.
+    Possible,
+}
+
+/// Changes no file.
+pub(crate) fn find_private(dir: &Path) -> anyhow::Result<Option<PrivateFile>> {
+    let tables = Tables::inspect(&dir.join(TABLES))?;
+    let Some(kv) = RocksKv::inspect(&dir.join(JOURNAL), &Options::default())? else {
+        return Ok(None);
+    };
+    // Version 0.1 kept no modes for the files of under stores.
+    if Stored::inspect(dir)?.has_legacy_journal || tables.is_legacy {
+        return Ok(None);
+    }
+    if tables.applied > 0
+        && let Some(path) = Tables::read(&dir.join(TABLES))?.find_private()?
+    {
+        return Ok(Some(PrivateFile::At(path)));
+    }
+    for command in commands(&*kv, tables.applied + 1) {
+        for Proposal { command, .. } in Proposal::decode_all(&command?.1)? {
+            let mode = match command {
+                Command::Op(op) | Command::Made { op, .. } => match op {
+                    Op::Publish { access, .. } | Op::Mkdir { access, .. } => Some(access.mode),
+                    Op::SetAttr { set, .. } => set.mode,
+                    _ => None,
+                },
+                Command::ChangedAccess { set, .. } => set.mode,
+                _ => None,
+            };
+            if mode.is_some_and(|mode| mode & 0o044 != 0o044) {
+                return Ok(Some(PrivateFile::Possible));
+            }
+        }
+    }
+    Ok(None)
 }
 
 /// The commands from `first` on, with their indexes.

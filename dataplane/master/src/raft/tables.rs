@@ -45,6 +45,15 @@ impl Tables {
         }
     }
 
+    /// The tables in use, to be read only. They must be neither new nor legacy tables.
+    pub(crate) fn read(dir: &Path) -> anyhow::Result<Meta> {
+        let tables = Tables::new(dir.to_owned(), [0; 2]);
+        let missing = || format!("{} has no metadata", dir.display());
+        let current = tables.path(tables.current()?.with_context(missing)?);
+        let kv = RocksKv::inspect(&current, &Options::default())?;
+        Ok(Meta::open(kv.with_context(missing)?, 0)?)
+    }
+
     /// Opens the tables in use, or new ones; removes what an interrupted installation has left.
     pub(crate) fn open(&self) -> anyhow::Result<Arc<Meta>> {
         let shown = self.dir.display();

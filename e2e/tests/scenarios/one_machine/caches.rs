@@ -5,7 +5,7 @@ use forebay_testkit::{
     process::Forebay,
     s3::{Effect, Fault, Op},
 };
-use std::{fs, path::Path};
+use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
 
 fn remove(machine: &Machine) -> Forebay {
     machine
@@ -103,4 +103,24 @@ fn written_files_survive_emptying_the_cache_directory() {
         mount();
         assert_eq!(fs::read(machine.world.at("tmp/only")).unwrap(), b"copy");
     }
+}
+
+#[test]
+fn private_files_of_a_bucket_keep_their_cache() {
+    let machine = Machine::new();
+    let mount = || machine.mount(&["-o", "write=through"]).output().unwrap();
+    let key = machine.world.at("key");
+    mount();
+    fs::write(&key, "private").unwrap();
+    fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).unwrap();
+    machine.kill();
+    machine.umount().run().unwrap();
+    refused(remove(&machine), 1, "private");
+    mount();
+    machine.umount().output().unwrap();
+    refused(remove(&machine), 1, "only it records that /key is private");
+    mount();
+    fs::remove_file(&key).unwrap();
+    machine.umount().output().unwrap();
+    remove(&machine).output().unwrap();
 }

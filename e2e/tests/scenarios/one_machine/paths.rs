@@ -83,11 +83,14 @@ fn a_mount_is_backed_up_and_restored() {
     world.put_bytes("a", b"content");
     let mount = || machine.mount(&["-o", "write=through"]).output().unwrap();
     mount();
-    fs::set_permissions(world.at("a"), Permissions::from_mode(0o600)).unwrap();
+    let chmod = |mode| fs::set_permissions(world.at("a"), Permissions::from_mode(mode)).unwrap();
+    chmod(0o600);
     let backup = machine.forebay("backup").arg(machine.path("backup"));
     backup.arg(world.mount_point()).output().unwrap();
     let restore = || machine.forebay("restore").arg(machine.path("backup"));
     refused(restore().arg(world.mount_point()), 2, "is in use");
+    // A cache with a private file cannot be removed.
+    chmod(0o644);
     machine.umount().output().unwrap();
 
     let config = machine.path("local.toml");
@@ -106,6 +109,7 @@ fn a_mount_is_backed_up_and_restored() {
             fs::metadata(world.at("a")).unwrap().permissions().mode() & 0o777,
             0o600
         );
+        chmod(0o644);
         machine.umount().output().unwrap();
     }
 }
