@@ -7,7 +7,7 @@ use super::features;
 use forebay_service::mount_table::MountTable;
 use forebay_types::Ino;
 use rustix::{
-    fs::{AtFlags, CWD, Dir, Mode, OFlags, StatxFlags, fstat, open, readlinkat_raw, statx},
+    fs::{AtFlags, CWD, Dir, Mode, OFlags, StatxFlags, fstat, open, readlinkat_raw, statat, statx},
     io::Errno,
 };
 use serde::{Deserialize, Serialize};
@@ -19,9 +19,6 @@ use std::{
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
-
-/// Access mode in the flags of a descriptor; 0: only reading.
-const ACCESS: u32 = 3;
 
 /// Of a process with many descriptors, so many are checked at the start of its table, and so many at the end.
 const CHECKED: u32 = 48;
@@ -83,15 +80,11 @@ fn writes(process: u32, file: &ClosedFile) -> bool {
     };
     let mut files = candidates(&links)
         .into_iter()
-        .filter(|number| is_file(&links, *number));
+        .filter(|number| may_write(&links, *number) && is_file(&links, *number));
     files.any(|number| {
         let Some(text) = read_start(format!("/proc/{process}/fdinfo/{number}")) else {
             return false;
         };
-        let flags = field(&text, "flags:", 8).unwrap_or(0) as u32;
-        if flags & ACCESS == 0 {
-            return false;
-        }
         let is_ours = || is_mount_of(process, field(&text, "mnt_id:", 10)?, &file.mount_point);
         match field(&text, "ino:", 10).filter(|_| !features::are_off()) {
             // A node id is too large for other file systems, and a serial number is not.
@@ -129,6 +122,12 @@ fn candidates(links: &OwnedFd) -> Vec<u32> {
     entries
         .filter_map(|entry| entry.file_name().to_str().ok()?.parse().ok())
         .collect()
+}
+
+/// The mode of its link shows whether a descriptor was opened for writing.
+fn may_write(links: &OwnedFd, number: u32) -> bool {
+    let link = statat(links, number.to_string(), AtFlags::SYMLINK_NOFOLLOW);
+    link.is_ok_and(|link| Mode::from_raw_mode(link.st_mode).contains(Mode::WUSR))
 }
 
 /// Whether a descriptor is other than one of a terminal, a socket, a pipe or the like. To read a link takes a quarter of the
