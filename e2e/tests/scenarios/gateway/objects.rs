@@ -1,9 +1,13 @@
 //! Reading, writing and listing.
 
 use super::{Gateway, OPTIONS, noise};
-use crate::{store::Store, world::BUCKET, writing::PATIENCE};
+use crate::{
+    store::Store,
+    world::{BUCKET, eventually},
+    writing::PATIENCE,
+};
 use forebay_testkit::s3::{Backend as _, Effect, Fault, Op};
-use std::{fs, thread};
+use std::{fs, thread, time::Duration};
 
 #[test]
 fn what_was_written_is_read_from_the_cache_in_any_range() {
@@ -452,4 +456,21 @@ fn an_object_that_is_listed_as_a_directory_while_it_is_deleted_leaves_nothing() 
     deletion.response().ok();
     assert_eq!(gateway.list("box", &[]), [""; 0]);
     assert_eq!(world.stored("box/d/"), None);
+}
+
+#[test]
+fn a_cached_object_is_refused_once_the_store_denies_it() {
+    let store = Store::bucket(["--option", "write=through", "--option", "sync=1s"]);
+    store.put("box/private", b"secret");
+    let gateway = Gateway::start(store, &[]);
+    assert_eq!(gateway.get("box/private").body, b"secret");
+    let denial = Fault::new(Effect::AccessDenied).on(Op::Get);
+    let _denial = gateway
+        .store
+        .world
+        .server
+        .inject(denial.below("box/private"));
+    eventually("the read is refused", Duration::from_mins(2), || {
+        gateway.get("box/private").status == 403
+    });
 }

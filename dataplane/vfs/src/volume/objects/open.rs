@@ -54,6 +54,8 @@ impl OpenObjects {
             .get(&id)
             .filter(|kept| !kept.0.handle().is_stale())
         {
+            let file = kept.0.handle().file();
+            self.vfs.namespace().require_readable(file).await?;
             if let (Some(worker), Some(lease)) = (self.vfs.local_worker(), kept.0.handle().lease())
             {
                 worker.reuse(lease);
