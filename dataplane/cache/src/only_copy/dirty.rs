@@ -53,8 +53,7 @@ impl DirtyFiles {
     /// one. With `is_durable`, both survive a power cut. Returns `false` if the tier cannot do that, or has too much of
     /// such content already.
     pub fn keep(&self, content: &File, record: &[u8], is_durable: bool) -> Result<bool, Error> {
-        let mut tiers = self.tiers.iter().filter(|tier| !tier.is_faulty());
-        let tier = tiers.find(|tier| tier.device().is_beside(content));
+        let tier = beside(&self.tiers, content).find(|tier| !tier.is_faulty());
         let tier = tier.ok_or(Error::NoSpace(0))?;
         let metadata = content.metadata().map_err(|error| tier.fail(error, 0))?;
         let forgets = is_durable && tier.medium == Medium::Mem;

@@ -559,10 +559,13 @@ fn check_quota(device: &Device, config: &TierConfig) -> Result<(), Error> {
     )))
 }
 
-/// The tiers on the file system of `content`.
+/// The tiers on the file system of `content`, disks first.
 pub(crate) fn beside<'a>(
     tiers: &'a [Arc<Tier>],
     content: &File,
 ) -> impl Iterator<Item = &'a Arc<Tier>> {
-    tiers.iter().filter(|tier| tier.device().is_beside(content))
+    let is_memory = |tier: &&Arc<Tier>| tier.medium == Medium::Mem;
+    let disks = tiers.iter().filter(move |tier| !is_memory(tier));
+    let ordered = disks.chain(tiers.iter().filter(is_memory));
+    ordered.filter(|tier| tier.device().is_beside(content))
 }

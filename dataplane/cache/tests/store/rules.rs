@@ -288,4 +288,7 @@ fn a_draft_gets_a_disk_even_if_memory_has_more_room() {
     let draft = store.create_draft(MountId(1)).unwrap();
     let path = std::fs::read_link(format!("/proc/self/fd/{}", draft.as_raw_fd()));
     assert!(path.unwrap().starts_with(&store.tiers()[1].dir));
+    let name = forebay_types::Name::new("name").unwrap();
+    let kept = store.unsent.keep(&draft, &name, b"").unwrap();
+    assert!(kept.starts_with(&store.tiers()[1].dir));
 }
