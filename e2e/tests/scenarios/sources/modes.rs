@@ -178,9 +178,12 @@ fn a_link_opens_nothing_that_its_way_denies() {
         )
         .unwrap();
     }
+    share.file("inner/own", 0o600, BOB);
+    symlink("inner/own", share.stored("own")).unwrap();
     // With the second, each name is looked up by itself.
     for sync in ["sync=1h", "sync=always"] {
         share.mount(&[sync]);
+        assert!(!share.reads(BOB, "own"));
         for name in ["closed", "team", "open", "inner"] {
             for path in [format!("to-{name}/file"), format!("{name}-file")] {
                 assert_eq!(share.reads(BOB, &path), name == "open", "{path}");

@@ -71,7 +71,7 @@ impl Barriers {
         let hidden = real.ancestors().skip(usize::from(!is_entered));
         let hidden = hidden.take_while(|dir| !is_shown(dir));
         let hidden = hidden.map(|dir| rustix::fs::stat(dir).map_or(CLOSED, |it| access(&it)));
-        Barriers(hidden.filter(|dir| dir.mode & 0o001 == 0).collect())
+        Barriers(hidden.filter(|dir| dir.mode & 0o011 != 0o011).collect())
     }
 
     pub(super) fn restrict(&self, own: Access) -> Access {
@@ -86,7 +86,8 @@ impl Barriers {
             };
             Access {
                 mode: behind.mode & !0o077 | group,
-                uid: behind.uid,
+                // Its owner may be among those who cannot enter the directory.
+                uid: if behind.uid == dir.uid { dir.uid } else { 0 },
                 gid,
             }
         })
