@@ -250,13 +250,13 @@ impl Dirty {
         let mut drafts = Vec::new();
         let mut elsewhere = BTreeMap::<&str, usize>::new();
         for entry in &entries {
-            let PendingFile { uri, service, .. } = &entry.row;
-            let Some((mount, path)) = self.mounted_again(uri, service, entry.mount()) else {
+            let uri = &entry.row.uri;
+            let Some((mount, path)) = self.mounted_again(&entry.row, entry.mount()) else {
                 if uri == MountSpec::SCRATCH {
                     self.set_aside(entry, "its scratch mount was removed", false)
                         .await?;
-                } else if self.mounted_again(uri, "", entry.mount()).is_some() {
-                    let why = format!("it was written for {uri} on another service, {service}");
+                } else if self.is_written(uri) {
+                    let why = format!("it may have been written for {uri} on another service");
                     self.set_aside(entry, &why, false).await?;
                 } else {
                     *elsewhere.entry(uri).or_default() += 1;
@@ -290,18 +290,25 @@ impl Dirty {
         Ok(drafts)
     }
 
+    /// Whether a writable mount has this URI, on any service.
+    fn is_written(&self, uri: &str) -> bool {
+        let view = self.sources.view();
+        let mut specs = view.mounts.values().map(|mounted| mounted.spec());
+        specs.any(|spec| spec.has_store(uri) && spec.is_writable())
+    }
+
     /// The mount that clients can change, and its path. That of an under store may have got another number since `before`.
-    fn mounted_again(
-        &self,
-        uri: &str,
-        service: &str,
-        before: MountId,
-    ) -> Option<(MountId, String)> {
+    fn mounted_again(&self, row: &PendingFile, before: MountId) -> Option<(MountId, String)> {
+        let PendingFile { uri, service, .. } = row;
         let view = self.sources.view();
         let mounts = view.mounts.iter();
         let mut mounts = mounts.filter(|(id, mounted)| {
             let spec = mounted.spec();
-            mounted.has_store(uri, service)
+            // The records of version 0.5 name no service, so only their own mount is known to have it.
+            let is_known =
+                **id == before || !service.is_empty() || mounted.service_of(uri).is_empty();
+            is_known
+                && mounted.has_store(uri, service)
                 && (spec.is_writable() || (spec.is_scratch() && **id == before))
         });
         let first = mounts.clone().next();
