@@ -23,6 +23,7 @@ mod long_directory;
 mod masters;
 mod migration;
 mod namespace;
+mod nested;
 mod no_master;
 mod node_loss;
 mod outage;
@@ -43,6 +44,7 @@ mod taints;
 mod tenants;
 mod training;
 mod tutorial;
+mod unsent;
 mod upgrade;
 mod volumes;
 mod warmup;
@@ -220,6 +222,18 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         claim: "a pod writes while everything is replaced: the bucket and other nodes have every file",
         shares: false,
         run: writing::run,
+    },
+    Scenario {
+        name: "nested",
+        claim: "a volume inside a claim stays mounted when the master is replaced",
+        shares: true,
+        run: nested::run,
+    },
+    Scenario {
+        name: "unsent",
+        claim: "the only copy of a file blocks the deletion of its CacheCluster",
+        shares: true,
+        run: unsent::run,
     },
     Scenario {
         name: "provisioning",

@@ -1,0 +1,54 @@
+//! The bucket is gone when a program closes its file, and then the CacheCluster is deleted.
+
+use anyhow::ensure;
+use forebay_testkit::kubernetes::{PATIENCE, Trial};
+
+const POD: &str = r"
+apiVersion: v1
+kind: Pod
+metadata: {name: unsent, namespace: default}
+spec:
+  terminationGracePeriodSeconds: 1
+  containers:
+  - name: writer
+    image: local/busybox:1
+    command:
+    - sh
+    - -c
+    - (echo result; echo written >&2; until [ -e /tmp/close ]; do sleep 1; done) > /data/file; echo closed; sleep 1h
+    volumeMounts: [{name: data, mountPath: /data}]
+  volumes: [{name: data, persistentVolumeClaim: {claimName: unsent}}]
+";
+
+pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
+    let kubectl = &trial.kubectl;
+    let logs = |word| kubectl.until(word, PATIENCE, &["logs", "unsent"], |it| it.contains(word));
+    trial.bucket.make("unsent")?;
+    trial.cluster("unsent")?;
+    trial.writable_dataset("unsent")?;
+    kubectl.apply(POD)?;
+    logs("written")?;
+    trial.bucket.delete("/unsent")?;
+    kubectl.run(&["exec", "unsent", "--", "touch", "/tmp/close"])?;
+    logs("closed")?;
+    trial.delete("default", &["pod/unsent", "dataset/unsent"])?;
+
+    let cluster = "cachecluster/unsent";
+    kubectl.run(&["delete", "--wait=false", cluster])?;
+    let reason = r#"-o=jsonpath={.status.conditions[?(@.type=="DeletionBlocked")].reason}"#;
+    let get = ["get", cluster, reason];
+    kubectl.until("the deletion waits", PATIENCE, &get, |reason| {
+        reason == "UnsentFiles"
+    })?;
+
+    let master = trial.leader("unsent")?;
+    let fs = |args: &[&str]| {
+        let exec = ["exec", &master, "--", "forebay", "fs"];
+        kubectl.run(&[&exec, args, &["--master=localhost:7000"]].concat())
+    };
+    let problems = fs(&["problems", "/"])?;
+    ensure!(problems.contains("/default/unsent/file"), "{problems}");
+    fs(&["discard", "/default/unsent/file"])?;
+    trial.delete("default", &["--ignore-not-found", cluster])?;
+    Ok("the deletion waited until the file was discarded".to_owned())
+}
