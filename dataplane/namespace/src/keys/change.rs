@@ -272,10 +272,16 @@ impl KeyChanges {
             .add_directories(spot.dir, &spot.missing, target)
             .await?;
         let (xattrs, others) = split(stored.headers, has_tags(&*target.store)?);
+        // New content must not open up a private file.
+        let replaced = self.namespace.meta().lookup(parent, &spot.name)?;
+        let access = match replaced.filter(|attr| attr.kind == FileKind::File) {
+            Some(Attr { mode, uid, gid, .. }) => Access { mode, uid, gid },
+            None => self.access(target, FileKind::File),
+        };
         let op = Op::Publish {
             parent,
             name: spot.name,
-            access: self.access(target, FileKind::File),
+            access,
             content: stored.content.clone(),
             mtime_ns,
             details: Details {

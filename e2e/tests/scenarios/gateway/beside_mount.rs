@@ -7,7 +7,12 @@ use crate::{
     writing::PATIENCE,
 };
 use forebay_testkit::interrupt::Entered;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::{
+    fs::{self, Permissions},
+    os::unix::fs::PermissionsExt as _,
+    panic::{AssertUnwindSafe, catch_unwind},
+    path::Path,
+};
 
 #[test]
 fn a_mount_beside_the_gateway_gives_freed_files_back() {
@@ -30,4 +35,29 @@ fn a_mount_beside_the_gateway_gives_freed_files_back() {
     }));
     gateway.process.terminate().unwrap();
     assert!(freed.is_ok());
+}
+
+#[test]
+fn a_private_file_stays_private_when_a_client_replaces_it() {
+    let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+    for store in Store::both(OPTIONS) {
+        let mount_point = store.world.mount_point();
+        let _entered = Entered::mount(&mount_point);
+        let mut gateway = Gateway::start(store, &[mount_point.to_str().unwrap()]);
+        let file = mount_point.join("box/private");
+        let kept = catch_unwind(AssertUnwindSafe(|| {
+            fs::write(&file, "old").unwrap();
+            fs::set_permissions(&file, Permissions::from_mode(0o600)).unwrap();
+            gateway.put("box/private", b"new").ok();
+            eventually("the mount has the new content", PATIENCE, || {
+                fs::read(&file).is_ok_and(|content| content == b"new")
+            });
+            assert_eq!(mode(&file), 0o600, "{}", gateway.store);
+            if gateway.store.is_directory {
+                assert_eq!(mode(&gateway.store.path("box/private")), 0o600);
+            }
+        }));
+        gateway.process.terminate().unwrap();
+        assert!(kept.is_ok());
+    }
 }

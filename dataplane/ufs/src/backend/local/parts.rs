@@ -10,6 +10,7 @@ use super::{
     writer::{TEMPORARY_PREFIX, at},
 };
 use crate::{
+    description::Description,
     error::{Error, Result},
     writer::{
         Completed, Content, ListedPart, ListedUpload, MAX_LISTED, NewObject, PART_SIZE, Part,
@@ -130,16 +131,14 @@ impl LocalStore {
         self.change(find).await
     }
 
-    /// The hidden file beside an object.
-    async fn temporary(&self, key: &[u8]) -> Result<Arc<Held<Temporary>>> {
+    /// The hidden file beside an object. It gets the mode and owner of the file that it replaces.
+    async fn temporary(&self, key: &[u8]) -> Result<(Upload, Arc<Held<Temporary>>)> {
         let key = key.to_vec();
         let start = move |store: &LocalStore| {
-            let (_, path, file) = store.start(&key, 0o666)?;
-            Ok(Arc::new(store.threads.hold(Temporary {
-                root: store.root.clone(),
-                path,
-                file,
-            })))
+            let (upload, path, file) = store.start_like(&key, Description::default(), None)?;
+            let root = store.root.clone();
+            let held = store.threads.hold(Temporary { root, path, file });
+            Ok((upload, Arc::new(held)))
         };
         self.change(start).await
     }
@@ -200,20 +199,18 @@ impl LocalStore {
 
     async fn finish(
         &self,
-        written: Arc<Held<Temporary>>,
-        key: &[u8],
+        upload: Upload,
         condition: Option<&Precondition>,
     ) -> Result<Fingerprint> {
-        let (key, condition) = (key.to_vec(), condition.cloned());
-        let publish =
-            move |store: &LocalStore| store.publish(&written.path, &key, condition.as_ref());
+        let condition = condition.cloned();
+        let publish = move |store: &LocalStore| store.publish_like(&upload, condition.as_ref());
         self.change(publish).await
     }
 
     pub(super) async fn put_for_client(&self, object: NewObject<'_>) -> Result<Receipt> {
-        let to = self.temporary(object.key).await?;
+        let (whole, to) = self.temporary(object.key).await?;
         self.fill(&to, object.content, None).await?;
-        Ok(self.finish(to, object.key, object.condition).await?.into())
+        Ok(self.finish(whole, object.condition).await?.into())
     }
 
     pub(super) async fn start_parts(&self, key: &[u8], headers: &Headers) -> Result<Upload> {
@@ -246,7 +243,7 @@ impl LocalStore {
         let create = move |store: &LocalStore| {
             let file = store
                 .root
-                .create_new(&path, 0o666)
+                .create_new(&path, 0o600)
                 .map_err(|error| at("write", &path, &error))?;
             Ok(Arc::new(store.threads.hold(Temporary {
                 root: store.root.clone(),
@@ -282,12 +279,12 @@ impl LocalStore {
                 "a part has an invalid ETag",
             ));
         }
-        let to = self.temporary(&upload.key).await?;
+        let (whole, to) = self.temporary(&upload.key).await?;
         for Part { number, etag, .. } in parts {
             self.append(&to, directory.join(format!("{number}-{etag}")))
                 .await?;
         }
-        let version = self.finish(to, &upload.key, condition).await?;
+        let version = self.finish(whole, condition).await?;
         if let Err(error) = self.drop_parts(upload).await {
             tracing::warn!(%error, "cannot delete the parts of a completed upload");
         }

@@ -123,7 +123,7 @@ fn sync_directory_of(root: &Root, path: &Path) -> Result<()> {
     }
 }
 
-/// What a new file takes its mode from. `None`: it is that of a client, and takes nothing.
+/// What a new file takes its mode from. `None`: it is that of a client.
 fn model(properties: PropertiesFrom<'_>) -> Result<Option<Description>> {
     match properties {
         PropertiesFrom::Replaced => Ok(Some(Description::default())),
@@ -184,7 +184,7 @@ impl LocalStore {
     }
 
     /// Creates the hidden file of a new upload.
-    pub(super) fn start(&self, key: &[u8], mode: u32) -> Result<(Upload, PathBuf, File)> {
+    fn start(&self, key: &[u8], mode: u32) -> Result<(Upload, PathBuf, File)> {
         let id = format!("{TEMPORARY_PREFIX}{:032x}", rand::random::<u128>());
         let upload = Upload::with_id(key, &id);
         let path = self.draft(&upload)?;
@@ -202,7 +202,7 @@ impl LocalStore {
 
     /// The same for a file that gets the mode of `original` if that is a file, else of the file that it will replace, else
     /// `mode`. It is private until it is published. Without any of them, the umask decides.
-    fn start_like(
+    pub(super) fn start_like(
         &self,
         key: &[u8],
         original: Description,
@@ -228,7 +228,7 @@ impl LocalStore {
     }
 
     /// Ends what [`LocalStore::start_like`] has begun.
-    fn publish_like(
+    pub(super) fn publish_like(
         &self,
         upload: &Upload,
         condition: Option<&Precondition>,
@@ -315,7 +315,7 @@ impl LocalStore {
     }
 
     /// Gives a written file its place; removes it if that fails.
-    pub(super) fn publish(
+    fn publish(
         &self,
         draft: &Path,
         key: &[u8],
