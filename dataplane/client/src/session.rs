@@ -17,6 +17,7 @@ pub struct Author {
     pub holder: u64,
     pub extends: u64,
     pub seen: Option<v1::Seen>,
+    pub seen_source: Option<v1::Seen>,
 }
 
 /// Called before each attempt to apply an operation. A permanent error ends the attempts.
@@ -141,6 +142,7 @@ impl Session {
                         holder: author.map_or(0, |it| it.holder),
                         extends: author.map_or(0, |it| it.extends),
                         seen: author.and_then(|it| it.seen),
+                        seen_source: author.and_then(|it| it.seen_source),
                         ..operation_to_wire(id, op.clone())
                     };
                     let calls = self.master.calls();

@@ -53,6 +53,31 @@ fn moves_and_edits_fail_after_an_outdated_read_and_succeed_when_repeated() {
 }
 
 #[test]
+fn a_renamed_version_is_spared_under_its_new_name_unless_it_was_read() {
+    let scripts = [
+        r#"sed -i.bak s/old/edited/ "$0"; rm "$0.bak""#,
+        r#"cat "$0"; mv "$0" "$0.done"; mv "$0.done" "$0.bak"; rm "$0.bak""#,
+    ];
+    for store in stores() {
+        for name in ["0", "1", "same0", "same1"] {
+            store.put(name, b"old");
+        }
+        let _local = store.mount();
+        for (index, script) in scripts.iter().enumerate() {
+            let name = index.to_string();
+            assert_eq!(fs::read(store.world.at(&name)).unwrap(), b"old");
+            store.put(&name, b"old, new");
+            assert!(!succeeds(&store, script, &name), "{store}: {script}");
+            let backup = format!("{name}.bak");
+            store.assert_has(&backup, "old, new");
+            assert!(succeeds(&store, r#"rm "$0""#, &backup), "{store}");
+            let unchanged = format!("same{index}");
+            assert!(succeeds(&store, script, &unchanged), "{store}: {script}");
+        }
+    }
+}
+
+#[test]
 fn a_file_that_was_not_read_is_removed_or_replaced_whatever_its_version() {
     for store in stores() {
         store.put("removed", b"old");

@@ -291,8 +291,8 @@ impl<B: Backing> Fs<B> {
         if !no_replace {
             self.keep_for_readers(&stored).await?;
         }
-        let rename = |seen| volume.rename(&from, &stored, no_replace, seen);
-        self.sparing(Some(&stored), thread, rename).await?;
+        let rename = |seen, source| volume.rename(&from, &stored, no_replace, seen, source);
+        self.rename_sparing(&from, &stored, thread, rename).await?;
         links::remove_other(volume, to, is_link).await
     }
 

@@ -32,6 +32,21 @@ impl<B: Backing> Fs<B> {
         })
     }
 
+    /// Lets `rename` move a file, with what was read of its new name and of its old one.
+    pub(super) async fn rename_sparing<F: Future<Output = forebay_client::Result<()>>>(
+        &self,
+        from: &Place,
+        to: &Place,
+        thread: u32,
+        rename: impl Fn(Option<Seen>, Option<Seen>) -> F,
+    ) -> Result<()> {
+        let renamed = match &self.writing {
+            Some(writing) => writing.served.rename(from, to, thread, rename).await,
+            None => rename(None, None).await,
+        };
+        Ok(renamed?)
+    }
+
     /// Cuts a file to no bytes.
     pub(super) async fn empty(&self, node: Ino, writer: &Writer, thread: u32) -> Result<()> {
         let check = |seen| writer.require_seen(seen);

@@ -157,6 +157,7 @@ impl Calls {
                 holder: operation.holder,
                 extends: (operation.extends != 0).then_some(Ino(operation.extends)),
                 seen: operation.seen,
+                seen_source: operation.seen_source,
             };
             let with_directory = operation.with_directory;
             match operation_from_wire(operation) {

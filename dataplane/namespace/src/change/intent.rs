@@ -30,6 +30,8 @@ pub struct Origin {
     pub extends: Option<Ino>,
     /// What it has read under the name that the operation takes from a file.
     pub seen: Option<Seen>,
+    /// What it has read of the file that a rename moves.
+    pub seen_source: Option<Seen>,
 }
 
 /// A change for [`WriteThrough::submit`](super::WriteThrough::submit).

@@ -1,7 +1,7 @@
 //! What each operation changes in the under store.
 
 use super::{
-    WriteThrough,
+    Origin, WriteThrough,
     op::{names, subject},
     run::Removal,
 };
@@ -35,7 +35,7 @@ pub(super) enum Change {
 
 impl WriteThrough {
     /// `None`: the tree refuses the operation, so the store was not asked.
-    pub(super) async fn change_store(&self, op: &Op, seen: Option<Seen>) -> Result<Option<Change>> {
+    pub(super) async fn change_store(&self, op: &Op, origin: &Origin) -> Result<Option<Change>> {
         self.check_published(op)?;
         self.check_renamed(op)?;
         for (dir, _) in subject(op).map(|_| names(op)).unwrap_or_default() {
@@ -48,7 +48,7 @@ impl WriteThrough {
                 access,
             } => self.create_directory(*parent, name, *access).await,
             Op::Link { ino, parent, name } => self.link(*ino, *parent, name).await,
-            Op::Remove { parent, name } => self.remove(*parent, name, seen).await,
+            Op::Remove { parent, name } => self.remove(*parent, name, origin.seen).await,
             Op::RemoveDir { parent, name } => self.remove_directory(*parent, name).await,
             Op::Rename {
                 parent,
@@ -58,7 +58,7 @@ impl WriteThrough {
                 no_replace,
             } => {
                 let (from, to) = ((*parent, name), (*new_parent, new_name));
-                self.rename(from, to, *no_replace, seen).await
+                self.rename(from, to, *no_replace, origin).await
             }
             Op::Create { .. }
             | Op::SetAttr { .. }
@@ -223,7 +223,7 @@ impl WriteThrough {
         from: (Ino, &Name),
         to: (Ino, &Name),
         no_replace: bool,
-        seen: Option<Seen>,
+        origin: &Origin,
     ) -> Result<Option<Change>> {
         let (above, target) = (self.directory(from.0)?, self.directory(to.0)?);
         if above.mount != target.mount || from == to {
@@ -248,8 +248,9 @@ impl WriteThrough {
             }
             let replaced = self.file(to.0, to.1)?;
             if let Some(replaced) = &replaced {
-                require_seen(&self.meta, replaced, seen)?;
+                require_seen(&self.meta, replaced, origin.seen)?;
             }
+            require_seen(&self.meta, &file, origin.seen_source)?;
             let replaces = replaced.map(|file| file.fingerprint);
             if from.0 != to.0 {
                 self.keep_directory(from).await?;

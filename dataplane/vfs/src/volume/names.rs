@@ -197,7 +197,7 @@ impl Volume {
 
     /// Applies an operation that a program has asked for, which changes the times of `dirs`.
     pub(super) async fn apply_in(&self, dirs: &[Ino], op: Op) -> Result<Option<Attr>> {
-        self.apply_sparing(dirs, op, None).await
+        self.apply_sparing(dirs, op, None, None).await
     }
 
     /// As [`Volume::apply_in`], but a newer version than was `seen` keeps the name that the operation would take from it.
@@ -206,6 +206,7 @@ impl Volume {
         dirs: &[Ino],
         op: Op,
         seen: Option<Seen>,
+        seen_source: Option<Seen>,
     ) -> Result<Option<Attr>> {
         let started_ns = now_ns();
         let applied = self
@@ -215,6 +216,7 @@ impl Volume {
                 Author {
                     holder: self.holder.id,
                     seen,
+                    seen_source,
                     ..Author::default()
                 },
                 // A lock can expire while the operation waits.
@@ -317,7 +319,10 @@ impl Volume {
                     .in_turn(|it| self.remove_draft(it, parent, remove, seen))
                     .await
             }
-            None => self.apply_sparing(&[parent], remove, seen).await.map(drop),
+            None => self
+                .apply_sparing(&[parent], remove, seen, None)
+                .await
+                .map(drop),
         };
         if is_gone(&removed)
             && let Some(late) = self.opened_meanwhile(&file, (parent, &name))
@@ -341,7 +346,10 @@ impl Volume {
         let is_known = draft.rules().moves == Answerer::Masters;
         let mut removed = Ok(());
         if is_known || (record.is_scratch() && record.maybe_stored) {
-            removed = self.apply_sparing(&[dir], remove, seen).await.map(drop);
+            removed = self
+                .apply_sparing(&[dir], remove, seen, None)
+                .await
+                .map(drop);
         } else {
             self.context.times.touch(dir, now_ns());
         }

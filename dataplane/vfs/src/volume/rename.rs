@@ -31,15 +31,17 @@ impl Volume {
     }
 
     /// Renames a file or a directory. With `no_replace`, at most one of several nodes gets the new name. `seen`: what
-    /// the caller has read under that name.
+    /// the caller has read under that name, and `seen_source` under the old one.
     pub async fn rename(
         &self,
         from: &Place,
         to: &Place,
         no_replace: bool,
         seen: Option<Seen>,
+        seen_source: Option<Seen>,
     ) -> Result<()> {
-        self.move_name(from, to, no_replace, seen).await?;
+        self.move_name(from, to, no_replace, seen, seen_source)
+            .await?;
         self.carry_superseded(&[(from, to)]).await;
         Ok(())
     }
@@ -50,6 +52,7 @@ impl Volume {
         to: &Place,
         no_replace: bool,
         seen: Option<Seen>,
+        seen_source: Option<Seen>,
     ) -> Result<()> {
         self.context.check_locks(from.0)?;
         self.context.check_locks(to.0)?;
@@ -114,7 +117,7 @@ impl Volume {
         let old = replaced.draft.as_ref();
         let new = moved.draft.as_ref();
         let renamed = in_turns(old.into_iter().chain(new).collect(), |turns| async move {
-            let renamed = self.apply_sparing(&dirs, rename, seen).await?;
+            let renamed = self.apply_sparing(&dirs, rename, seen, seen_source).await?;
             self.report_new_name(to);
             if let Some(attr) = moved.attr.filter(|_| renamed.is_none()) {
                 // A scratch file has a new ctime, and the master's message may be slower than the next `stat`.
