@@ -28,6 +28,7 @@ mod on_disk;
 mod parts;
 mod reading;
 mod root;
+mod staged;
 mod store;
 mod threads;
 mod version;
