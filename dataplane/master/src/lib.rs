@@ -151,6 +151,8 @@ impl Master {
             let own = config.peers.iter().find(|peer| peer.id == config.id);
             let own = own.map_or_else(|| address.clone(), |peer| peer.address.clone());
             let peers = Arc::new(Peers::new(dialer, node, own.clone(), &data_dir));
+            let checkpoints = Checkpoints::new(data_dir.path())
+                .context("cannot remove the checkpoint of an interrupted backup")?;
             let (machine, raft) = open_state(
                 &config,
                 data_dir.clone(),
@@ -165,8 +167,6 @@ impl Master {
             let leadership =
                 Leadership::new(node, configured.collect(), raft.clone(), peers.clone());
             let leadership = Arc::new(leadership);
-            let checkpoints = Checkpoints::new(data_dir.path())
-                .context("cannot remove the checkpoint of an interrupted backup")?;
             if !node_id::founded(node) {
                 let joining = ask_to_join(raft.clone(), dialer.clone(), node, config.clone(), own);
                 shutdown.spawn(joining);
@@ -193,8 +193,15 @@ impl Master {
                 shutdown.clone(),
             ));
             shutdown.spawn(watch_journal(proposer.clone(), shutdown.clone()));
-            if proposer.raft().members().len() == 1 {
-                leadership.started().await?;
+            let master = Master {
+                address,
+                proposer: proposer.clone(),
+                leadership: Arc::downgrade(&leadership),
+            };
+            if proposer.raft().members().len() == 1
+                && let Err(error) = leadership.started().await
+            {
+                return master.abandon(shutdown, error.into()).await;
             }
             let metadata = Arc::new(MetadataService {
                 authorizer: authorizer.clone(),
@@ -204,7 +211,6 @@ impl Master {
                 metrics: metrics.clone(),
                 shutdown: shutdown.clone(),
             });
-            let weak_leadership = Arc::downgrade(&leadership);
             server::serve(
                 server,
                 metadata,
@@ -241,17 +247,22 @@ impl Master {
                 },
                 shutdown,
             );
-            if let Some(listen) = config.http {
-                serve_http(listen, &metrics, dialer, leadership, shutdown).await?;
+            if let Some(listen) = config.http
+                && let Err(error) = serve_http(listen, &metrics, dialer, leadership, shutdown).await
+            {
+                return master.abandon(shutdown, error).await;
             }
-            tracing::info!(%address, id = config.id, "master is serving");
-            Ok(Master {
-                address,
-                proposer,
-                leadership: weak_leadership,
-            })
+            tracing::info!(address = %master.address, id = config.id, "master is serving");
+            Ok(master)
         }
         .boxed()
+    }
+
+    /// Ends a start that has failed. A process aborts if it exits while a thread of the journal uses RocksDB.
+    async fn abandon(self, shutdown: &Shutdown, error: anyhow::Error) -> anyhow::Result<Master> {
+        shutdown.finish().await;
+        self.close().await;
+        Err(error)
     }
 
     /// Fails if a master would refuse the data directory `dir` as damaged or too new. Changes no file.
