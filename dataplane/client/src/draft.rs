@@ -111,6 +111,10 @@ impl DraftRecord {
         let mut details = Details::of(&self.attr, self.xattrs.clone());
         // After a conflict, the other version may have the same number.
         details.serial = details.serial.filter(|_| !self.conflict);
+        if details.serial.is_none() {
+            // Without both, the file would pass for that of an outside writer.
+            details.ctime_ns = Some(self.attr.ctime_ns);
+        }
         details
     }
 

@@ -1,7 +1,7 @@
 //! An outside writer replaces a cached file. Programs that were shown the old version spare the new one.
 
 use crate::{store::Store, world::eventually, writing::PATIENCE};
-use std::{fs, process::Command};
+use std::{fs, process::Command, time::SystemTime};
 
 fn stores() -> impl Iterator<Item = Store> {
     let modes = ["write=through", "write=back"].into_iter();
@@ -74,6 +74,35 @@ fn a_renamed_version_is_spared_under_its_new_name_unless_it_was_read() {
             let unchanged = format!("same{index}");
             assert!(succeeds(&store, script, &unchanged), "{store}: {script}");
         }
+    }
+}
+
+#[test]
+fn a_version_is_spared_after_the_rename_of_its_directory() {
+    for store in stores() {
+        for name in ["known/d/f", "unknown/d/f", "own/d/f"] {
+            store.put(name, b"old");
+        }
+        let _local = store.mount();
+        let script = r#"mv "$0" "$0.old"; rm -r "$0.old""#;
+        for dir in ["known", "unknown"] {
+            let name = format!("{dir}/d/f");
+            assert_eq!(fs::read(store.world.at(&name)).unwrap(), b"old");
+            store.put(&name, b"old, new");
+            assert!(succeeds(&store, r#"cat "$0""#, &name));
+            let read = SystemTime::now();
+            // The store dates the copies of the rename in whole seconds.
+            eventually("the read is a second old", PATIENCE, || {
+                read.elapsed().unwrap().as_secs() >= 1
+            });
+            if dir == "known" {
+                store.world.fs(&["sync"], &format!("{dir}/d"));
+            }
+            assert!(!succeeds(&store, script, dir), "{store}: {dir}");
+            store.assert_has(&format!("{dir}.old/d/f"), "old, new");
+        }
+        assert!(succeeds(&store, r#"cat "$0"; echo mine > "$0""#, "own/d/f"));
+        assert!(succeeds(&store, script, "own"), "{store}");
     }
 }
 

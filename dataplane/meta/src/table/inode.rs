@@ -123,6 +123,14 @@ impl InodeRow {
         self.access.set.is_none().then_some(self.mtime.0)
     }
 
+    /// The modification time of a file that was found in the under store, also after the rename of its directory. What
+    /// clients publish has a serial number or a change time.
+    pub(crate) fn outside_mtime_ns(&self) -> Option<i64> {
+        let details = self.extension.as_ref().map(|it| &it.details);
+        let is_published = details.is_some_and(|it| it.serial.is_some() || it.ctime_ns.is_some());
+        (self.access.set.is_none() || !is_published).then_some(self.mtime.0)
+    }
+
     /// When the under store got the file under its present key.
     pub(crate) fn uploaded_ns(&self) -> i64 {
         let recorded = self

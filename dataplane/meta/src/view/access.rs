@@ -1,4 +1,4 @@
-//! The modes and owners that under stores have, and those that only the masters have.
+//! Tells the attributes that an under store has reported from the attributes that clients have set.
 
 use crate::{
     error::Result,
@@ -14,6 +14,23 @@ impl Meta {
     /// The mode and owner that the under store has last reported of an inode.
     pub fn stored_access(&self, ino: Ino) -> Result<Option<Access>> {
         Ok(self.row(self.inner(ino))?.and_then(|row| row.access.stored))
+    }
+
+    /// The modification time that the under store has reported of an inode; `None` if a client has set its
+    /// attributes.
+    pub fn stored_mtime_ns(&self, ino: Ino) -> Result<Option<i64>> {
+        Ok(self.row(ino)?.and_then(|row| row.stored_mtime_ns()))
+    }
+
+    /// When an outside writer has stored a file; `None` if the cluster has written it.
+    pub fn outside_mtime_ns(&self, ino: Ino) -> Result<Option<i64>> {
+        Ok(self.row(ino)?.and_then(|row| row.outside_mtime_ns()))
+    }
+
+    /// The mode of a file, if a client has set one with which not everybody may read it.
+    pub fn private_mode(&self, ino: Ino) -> Result<Option<u16>> {
+        let set = self.row(ino)?.and_then(|row| row.access.set);
+        Ok(set.map(|set| set.mode).filter(|mode| mode & READ != READ))
     }
 
     /// [`Meta::stored_access`] of the top directory of a mount.

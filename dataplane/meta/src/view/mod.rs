@@ -473,12 +473,6 @@ impl Meta {
         self.mounts.read().freezes.get(&id).copied()
     }
 
-    /// The modification time that the under store has reported of an inode; `None` if a client has set its
-    /// attributes.
-    pub fn stored_mtime_ns(&self, ino: Ino) -> Result<Option<i64>> {
-        Ok(self.row(ino)?.and_then(|row| row.stored_mtime_ns()))
-    }
-
     /// Whether a client has changed a name after an index of the journal at which a running comparison began.
     pub fn is_changed_after(&self, dir: Ino, name: &Name, index: u64) -> Result<bool> {
         let row = self

@@ -6,6 +6,7 @@ use crate::{
     error::{Error, Result, blocking},
     mounts::Mounts,
     ports::Journal,
+    seen::record_original,
     sync::Sync,
     tree::DIR_BATCH,
 };
@@ -150,6 +151,7 @@ impl Renamer {
             .await
         {
             Ok(copy) => {
+                record_original(&self.meta, &*self.journal, dir, &key, &object).await?;
                 let original = object.fingerprint;
                 return Ok(Some(ObjectCopy {
                     key,

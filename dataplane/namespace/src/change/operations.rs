@@ -8,7 +8,7 @@ use super::{
 use crate::{
     error::{Error, Result},
     paths::prefix_in,
-    seen::require_seen,
+    seen::{record_original, require_seen},
     stores::check_key,
     sync::renames::Renaming,
 };
@@ -306,6 +306,14 @@ impl WriteThrough {
         let Some(copies) = renamed.map_err(cannot_rename)? else {
             return Ok(Some(Change::Postponed));
         };
+        for Copied { original, .. } in &copies {
+            let key = &original.key[state.prefix.len()..];
+            let recorded = record_original(&self.meta, &*self.journal, dir, key, original);
+            // The store has been changed, so the tree must follow.
+            if let Err(error) = recorded.await {
+                tracing::debug!(%error, "cannot record the version of a renamed object");
+            }
+        }
         let copies = copies
             .into_iter()
             .map(|Copied { original, copy }| ObjectCopy {

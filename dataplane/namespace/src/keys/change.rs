@@ -275,8 +275,12 @@ impl KeyChanges {
         // New content must not open up a private file.
         let replaced = self.namespace.meta().lookup(parent, &spot.name)?;
         let access = match replaced.filter(|attr| attr.kind == FileKind::File) {
-            Some(Attr { mode, uid, gid, .. }) => Access { mode, uid, gid },
-            None => self.access(target, FileKind::File),
+            Some(Attr { mode, uid, gid, .. }) => Access {
+                mode: mode & 0o777,
+                uid,
+                gid,
+            },
+            None => self.access(target.mount, FileKind::File),
         };
         let op = Op::Publish {
             parent,
@@ -286,6 +290,8 @@ impl KeyChanges {
             mtime_ns,
             details: Details {
                 xattrs,
+                // This marks the file as one of the cluster.
+                ctime_ns: Some(mtime_ns),
                 ..Details::default()
             },
             replaces: None,
@@ -326,15 +332,15 @@ impl KeyChanges {
         Op::Mkdir {
             parent,
             name: name.clone(),
-            access: self.access(target, FileKind::Directory),
+            access: self.access(target.mount, FileKind::Directory),
         }
     }
 
     /// What an object gets that is found in the under store.
-    fn access(&self, target: &Target, kind: FileKind) -> Access {
+    pub(super) fn access(&self, mount: MountId, kind: FileKind) -> Access {
         let mut attr = Attr::new(Ino(0), kind, 0);
         attr.mode = if kind == FileKind::File { 0o644 } else { 0o755 };
-        if let Some(mount) = self.namespace.meta().mount(target.mount) {
+        if let Some(mount) = self.namespace.meta().mount(mount) {
             mount.spec.access().apply(&mut attr);
         }
         let Attr { mode, uid, gid, .. } = attr;
