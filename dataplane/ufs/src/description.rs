@@ -53,6 +53,11 @@ impl Description {
         self.shown
     }
 
+    /// Whether it is a file of a file system.
+    pub fn has_mode(&self) -> bool {
+        self.mode.is_some()
+    }
+
     /// In the form of a query string.
     pub fn tags(&self) -> Option<&str> {
         self.tags.as_ref()?.to_str().ok()

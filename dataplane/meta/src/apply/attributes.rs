@@ -14,7 +14,7 @@ use crate::{
     },
 };
 use forebay_types::{
-    Access, Code, Details, Fingerprint, Ino, MountAccess, MountId, SetAttr, XattrChange,
+    Access, Code, Details, Fingerprint, Ino, Level, MountAccess, MountId, SetAttr, XattrChange,
 };
 use std::sync::Arc;
 
@@ -39,6 +39,16 @@ pub(super) fn report_access(txn: &mut Txn, ino: Ino, found: Access) -> crate::er
         txn.invalidate_inode(ino);
     }
     Ok(is_changed)
+}
+
+/// The mode and owner that an outside writer's version takes from the private file that it replaces, in a store without modes.
+pub(super) fn inherited_access(txn: &Txn, old: &InodeRow, new: &InodeRow) -> Option<Access> {
+    let set = old.access.set?;
+    let would_open = shown_access(txn, new).mode & !set.mode & 0o044 != 0;
+    let is_kept =
+        would_open && new.access.stored.is_none() && txn.state.level >= Level::STORED_ACCESS;
+    let mode = set.mode & 0o777;
+    is_kept.then_some(Access { mode, ..set })
 }
 
 pub(super) fn set_top_access(txn: &mut Txn, mount: MountId, found: Access) -> Result<Reply, Fault> {

@@ -1,7 +1,7 @@
 //! Applies what an under store has: changed and removed entries, and complete listings.
 
 use super::{
-    attributes::report_access,
+    attributes::{inherited_access, report_access},
     freeze, pin, policy, relocation,
     txn::{Fault, Txn},
 };
@@ -73,7 +73,7 @@ pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Re
                 updated += 1;
             }
             Step::Add => {
-                create(txn, dir, &owner, entry)?;
+                create(txn, dir, &owner, entry, None)?;
                 added += 1;
                 // No client can have cached that a name is absent from a directory that was never listed.
                 if listed {
@@ -83,7 +83,7 @@ pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Re
             Step::Replace(edge) => {
                 txn.orphan(edge.ino)?;
                 txn.count_name(dir, edge.kind, -1)?;
-                let new = create(txn, dir, &owner, entry)?;
+                let new = create(txn, dir, &owner, entry, row.as_ref())?;
                 pin::carry_over(txn, edge.ino, new)?;
                 txn.invalidate_entry(dir, &entry.name);
                 // Some clients know the file only by its number, and never look its name up again.
@@ -195,7 +195,13 @@ fn rows_to_compare(
 }
 
 /// Creates an inode for the entry, in place of the old one.
-fn create(txn: &mut Txn, dir: Ino, owner: &Owner, entry: &UfsEntry) -> Result<Ino> {
+fn create(
+    txn: &mut Txn,
+    dir: Ino,
+    owner: &Owner,
+    entry: &UfsEntry,
+    old: Option<&InodeRow>,
+) -> Result<Ino> {
     let ino = txn.state.counters.new_ino();
     let place = Place {
         parent: dir,
@@ -224,6 +230,7 @@ fn create(txn: &mut Txn, dir: Ino, owner: &Owner, entry: &UfsEntry) -> Result<In
         }
     };
     row.access.stored = entry.kind.access();
+    row.access.set = old.and_then(|old| inherited_access(txn, old, &row));
     txn.put_new(
         dir,
         &entry.name,

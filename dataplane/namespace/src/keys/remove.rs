@@ -53,7 +53,8 @@ impl KeyChanges {
                 }
                 _ => return Ok(()),
             };
-            self.prune(emptied, top, &target).await
+            let named = spot.present.map(|attr| attr.ino);
+            self.prune(emptied, top, named, &target).await
         };
         match removed.await {
             // Another request has removed a directory above, or added to one that was to end.
@@ -62,8 +63,9 @@ impl KeyChanges {
         }
     }
 
-    /// The place of a directory that ends with its last name: it is below `top`, no mount point, and has no marker.
-    fn prunable(&self, dir: Ino, top: &[u8]) -> Result<Option<(Ino, Name)>> {
+    /// The place of a directory that ends with its last name: it is below `top`, no mount point, and has no marker. A
+    /// private one ends only if the request has `named` it, because the next object would bring it back with the default mode.
+    fn prunable(&self, dir: Ino, top: &[u8], named: Option<Ino>) -> Result<Option<(Ino, Name)>> {
         let meta = self.namespace.meta();
         let (Some(attr), Some(path), Some(state)) =
             (meta.attr(dir)?, meta.path(dir)?, meta.dir_state(dir)?)
@@ -71,6 +73,9 @@ impl KeyChanges {
             return Err(Error::new(Code::NotFound, "the directory was removed"));
         };
         let stays = is_within(top, &path) || state.prefix.is_empty() || has_marker(meta, &attr)?;
+        let default = state.mount.map(|it| self.access(it, FileKind::Directory));
+        let is_private = default.is_some_and(|default| default.mode & !attr.mode & 0o055 != 0);
+        let stays = stays || (is_private && named != Some(dir));
         Ok(meta.parent(dir)?.filter(|_| !stays))
     }
 
@@ -78,7 +83,7 @@ impl KeyChanges {
     async fn keep_top(&self, mut dir: Ino, mut name: Name, top: &[u8]) -> Result<()> {
         while self.namespace.meta().is_only_name(dir, &name)? {
             let Some(above) = self
-                .prunable(dir, top)?
+                .prunable(dir, top, None)?
                 .filter(|_| !self.through.leases.is_held(dir))
             else {
                 return self.mark(dir).await;
@@ -94,10 +99,16 @@ impl KeyChanges {
     }
 
     /// Removes an empty directory, and those above it that become empty.
-    async fn prune(&self, mut dir: Ino, top: &[u8], target: &Target) -> Result<()> {
+    async fn prune(
+        &self,
+        mut dir: Ino,
+        top: &[u8],
+        named: Option<Ino>,
+        target: &Target,
+    ) -> Result<()> {
         let meta = self.namespace.meta();
         while meta.is_shorter(dir, 0)? {
-            let Some((parent, name)) = self.prunable(dir, top)? else {
+            let Some((parent, name)) = self.prunable(dir, top, named)? else {
                 // Several requests may have removed its last names at the same time.
                 return self.mark(dir).await;
             };
@@ -115,7 +126,7 @@ impl KeyChanges {
             self.namespace.sync().compare_directory(dir).await?;
             // The comparison may have removed it, too.
             if meta.parent(dir)?.is_some() {
-                if !meta.is_shorter(dir, 0)? || self.prunable(dir, top)?.is_none() {
+                if !meta.is_shorter(dir, 0)? || self.prunable(dir, top, named)?.is_none() {
                     break;
                 }
                 let removal = Intent::RemoveDir {

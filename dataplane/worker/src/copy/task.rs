@@ -62,7 +62,10 @@ pub(super) async fn run(
             replaces: task.replaces.map(Into::into),
             is_streamed: false,
             edits: None,
-            access: AccessChange::default(),
+            access: AccessChange {
+                mode: task.mode.map(|mode| (mode & 0o777) as u16),
+                ..AccessChange::default()
+            },
         },
     };
     if let Some(to) = task.put {
@@ -146,6 +149,15 @@ impl Task<'_> {
         self.original
             .get_or_try_init(|| self.source.describe())
             .await
+    }
+
+    /// The mode that the store of the source has goes before that of the masters.
+    fn access(&self, original: &Description) -> AccessChange {
+        if original.has_mode() {
+            AccessChange::default()
+        } else {
+            self.to.access
+        }
     }
 
     fn all(&self) -> Range<u64> {
@@ -265,7 +277,10 @@ impl Task<'_> {
         let ((bytes, sum), original) =
             try_join(self.source.read(self.all()), self.original()).await?;
         let condition = self.to.replaces.clone().into();
-        let copy = NewObject::new(&self.to.key, bytes, &condition).copy_of(original);
+        let copy = NewObject {
+            access: self.access(original),
+            ..NewObject::new(&self.to.key, bytes, &condition).copy_of(original)
+        };
         let stored = writer.put(copy).await;
         Ok((
             stored.map_err(|error| from_ufs(&error))?.content,
@@ -352,16 +367,11 @@ impl Task<'_> {
     }
 
     async fn start_upload(&self, writer: &dyn StoreWriter) -> Result<Incomplete> {
-        let created = writer
-            .create_upload(
-                &self.to.key,
-                PropertiesFrom::Original(self.original().await?),
-            )
-            .await;
-        let (created, side) = (
-            created.map_err(|error| from_ufs(&error))?,
-            self.side.unwrap_or(Side::Primary),
-        );
+        let original = self.original().await?;
+        let created = writer.create_upload(&self.to.key, PropertiesFrom::Original(original));
+        let mut created = created.await.map_err(|error| from_ufs(&error))?;
+        created.access = self.access(original);
+        let side = self.side.unwrap_or(Side::Primary);
         Ok(self
             .engine
             .uploads

@@ -8,8 +8,8 @@ use crate::{
 };
 use forebay_testkit::interrupt::Entered;
 use std::{
-    fs::{self, Permissions},
-    os::unix::fs::PermissionsExt as _,
+    fs::{self, DirBuilder, Permissions},
+    os::unix::fs::{DirBuilderExt as _, PermissionsExt as _},
     panic::{AssertUnwindSafe, catch_unwind},
     path::Path,
 };
@@ -38,7 +38,7 @@ fn a_mount_beside_the_gateway_gives_freed_files_back() {
 }
 
 #[test]
-fn a_private_file_stays_private_when_a_client_replaces_it() {
+fn private_files_and_directories_stay_private_when_a_client_replaces_objects() {
     let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     for store in Store::both(OPTIONS) {
         let mount_point = store.world.mount_point();
@@ -56,6 +56,19 @@ fn a_private_file_stays_private_when_a_client_replaces_it() {
             if gateway.store.is_directory {
                 assert_eq!(mode(&gateway.store.path("box/private")), 0o600);
             }
+
+            let dir = mount_point.join("box/closed");
+            DirBuilder::new().mode(0o700).create(&dir).unwrap();
+            fs::write(dir.join("old"), "old").unwrap();
+            gateway.delete("box/closed/old").ok();
+            gateway.put("box/closed/new", b"new").ok();
+            eventually("the mount has the new file", PATIENCE, || {
+                dir.join("new").exists()
+            });
+            assert_eq!(mode(&dir), 0o700, "{}", gateway.store);
+            gateway.delete("box/closed/new").ok();
+            gateway.delete("box/closed/").ok();
+            assert_eq!(gateway.list("box", &[]), ["private"]);
         }));
         gateway.process.terminate().unwrap();
         assert!(kept.is_ok());

@@ -1,7 +1,7 @@
 //! The modes and owners of a directory store, in a mount of root that other users may enter.
 
 use crate::{
-    world::{World, eventually},
+    world::{BUCKET, World, eventually},
     writing::PATIENCE,
 };
 use forebay_testkit::process::{Forebay, Local};
@@ -350,4 +350,28 @@ fn a_private_file_in_a_directory_does_not_need_its_cache() {
         .unwrap();
     share.mount(&[]);
     assert!(!share.reads(BOB, "key"));
+}
+
+#[test]
+fn a_private_file_of_a_bucket_stays_private_when_it_is_replaced_or_copied_to_a_directory() {
+    let world = World::new();
+    let share = world.dir.path().join("share");
+    fs::create_dir(&share).unwrap();
+    let uris = [format!("b=s3://{BUCKET}"), format!("d={}", share.display())];
+    let uris = uris.each_ref().map(String::as_str);
+    let _local = world.local_of("1GiB", &["--option", "write=through"], &uris);
+    let mode = |path: &Path| fs::metadata(path).unwrap().mode() & 0o777;
+    for (name, size) in [("small", 1), ("large", 17 << 20)] {
+        let file = world.at("b").join(name);
+        fs::write(&file, "old").unwrap();
+        chmod(&file, 0o600);
+        world.put(name, 1, size);
+        world.fs(&["sync"], "b");
+        eventually("the mount shows the new version", PATIENCE, || {
+            fs::metadata(&file).is_ok_and(|found| found.len() == size)
+        });
+        assert_eq!(mode(&file), 0o600);
+        world.fs(&["cp", file.to_str().unwrap()], &format!("d/{name}"));
+        assert_eq!(mode(&share.join(name)), 0o600);
+    }
 }

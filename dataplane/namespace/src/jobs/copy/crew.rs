@@ -9,7 +9,7 @@ use bytes::Bytes;
 use forebay_concurrency::Backoff;
 use forebay_proto::v1::{CopyTask, copy_event::Kind};
 use forebay_service::bandwidth::BandwidthLimiter;
-use forebay_types::{Code, Fingerprint};
+use forebay_types::{Code, Fingerprint, Ino};
 use forebay_ufs::PART_SIZE;
 use futures::{TryStreamExt as _, future::BoxFuture};
 use std::{
@@ -100,10 +100,16 @@ impl<'a> Crew<'a> {
     /// source, if there is one; for a small object also the permit, which is then not given up for reading it back.
     pub(crate) async fn run<'p>(
         &self,
-        task: CopyTask,
+        mut task: CopyTask,
         mut gate: Option<BoxFuture<'_, Result<CopyPermit<'p>>>>,
     ) -> Result<(Option<Fingerprint>, Option<CopyPermit<'p>>)> {
         let source = task.source.clone().unwrap_or_default();
+        let mode = self
+            .context
+            .namespace
+            .meta()
+            .private_mode(Ino(source.ino))?;
+        task.mode = mode.map(Into::into);
         let size = source.fingerprint.unwrap_or_default().size;
         let mut permit = None;
         if size <= PART_SIZE {
