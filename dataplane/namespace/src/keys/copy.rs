@@ -263,7 +263,7 @@ impl KeyChanges {
         }
         let proof = self
             .through
-            .require_apart((&*target.store, to), (&*store, from), Depth::Directory)
+            .require_apart((&target.store, to), (&store, from), Depth::Directory)
             .await;
         proof.map_err(|error| {
             if error.code == Code::InvalidArgument {

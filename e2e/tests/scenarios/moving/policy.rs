@@ -221,6 +221,24 @@ fn a_damaged_copy_never_replaces_its_source() {
 }
 
 #[test]
+fn a_run_that_is_replaced_deletes_its_probe() {
+    let cluster = Cluster::start(1);
+    cluster.old.put("a", "content");
+    let of_probes = |effect, op| Fault::new(effect).on(op).below(".forebay-probe-");
+    let server = &cluster.old.server;
+    let first = server.inject(of_probes(Effect::Hold, Op::Put).times(1));
+    let deletions = server.inject(of_probes(Effect::Delay(Duration::ZERO), Op::Delete));
+    cluster.mount_both(&[THROUGH, MIGRATE, DELETE]);
+    assert!(first.wait_for_hits(1, PATIENCE));
+    cluster.fs("move /m");
+    first.lift();
+    assert!(deletions.wait_for_hits(2, PATIENCE));
+    eventually("nothing is left", PATIENCE, || {
+        cluster.old.keys().is_empty()
+    });
+}
+
+#[test]
 fn the_late_deletion_of_a_former_leader_loses_no_write() {
     let cluster = &Cluster::start(3);
     let names = ["written", "replaced", "read"];

@@ -142,16 +142,14 @@ impl Runner {
         let pair = self.pair(mount).await?;
         let apart = format!("{APART_FROM}{}", self.claim(mount).await?);
         drop(pair);
-        let (primary, secondary) = (
-            &*self.mounts.side(mount, Side::Primary)?,
-            &*self.mounts.side(mount, Side::Secondary)?,
-        );
-        if !list(secondary).await?.contains(&apart) {
+        let primary = &self.mounts.side(mount, Side::Primary)?;
+        let secondary = &self.mounts.side(mount, Side::Secondary)?;
+        if !list(&**secondary).await?.contains(&apart) {
             self.require_apart((primary, b""), (secondary, b""), Depth::Recursive)
                 .await?;
             self.require_apart((secondary, b""), (primary, b""), Depth::Recursive)
                 .await?;
-            add(secondary, &apart).await?;
+            add(&**secondary, &apart).await?;
         }
         Ok(())
     }

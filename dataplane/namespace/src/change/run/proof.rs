@@ -6,7 +6,7 @@ use bytes::Bytes;
 use forebay_service::mount_table::MountTable;
 use forebay_types::{Code, Fingerprint};
 use forebay_ufs::{
-    Deletion, Depth, NewObject, PROBE_PREFIX, Precondition, UnderStore, on_disk, writer_of,
+    Deletion, Depth, NewObject, Object, PROBE_PREFIX, Precondition, UnderStore, on_disk, writer_of,
 };
 use futures::TryStreamExt as _;
 use std::{
@@ -14,10 +14,12 @@ use std::{
     future::ready,
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
+    sync::Arc,
 };
+use tokio::sync::oneshot;
 
 /// A store, and the prefix of a directory in it.
-pub(in crate::change) type Directory<'a> = (&'a dyn UnderStore, &'a [u8]);
+pub(in crate::change) type Directory<'a> = (&'a Arc<dyn UnderStore>, &'a [u8]);
 
 impl Runner {
     /// Fails if an empty object that is put into one place shows in the other: directly, or with [`Depth::Recursive`] anywhere below.
@@ -28,34 +30,16 @@ impl Runner {
         depth: Depth,
     ) -> Result<()> {
         let name = format!("{PROBE_PREFIX}{:032x}", self.journal.unique());
-        let (writer, key) = (writer_of(written.0)?, [written.1, name.as_bytes()].concat());
-        let probe = writer
-            .put(NewObject::new(&key, Bytes::new(), &Precondition::Absent))
-            .await;
-        let probe = probe.map_err(|error| {
-            Error::from(error).context("cannot prove that source and target are different places")
-        })?;
-        let is_seen = match depth {
-            Depth::Directory => seen
-                .0
-                .version(&[seen.1, name.as_bytes()].concat())
-                .await
-                .map(|found| found.is_some()),
-            Depth::Recursive => {
-                seen.0
-                    .list(seen.1, depth)
-                    .try_any(|page| {
-                        ready(
-                            page.objects
-                                .iter()
-                                .any(|it| it.key.ends_with(name.as_bytes())),
-                        )
-                    })
-                    .await
-            }
-        };
-        writer.delete(&key, Deletion::Only(&probe.content)).await?;
-        if is_seen? {
+        let [written, seen] =
+            [written, seen].map(|(store, prefix)| (store.clone(), prefix.to_vec()));
+        let (answer, answered) = oneshot::channel();
+        // A caller that is cancelled must not leave the object behind.
+        self.shutdown.spawn(async move {
+            let shown = shows((&written.0, &written.1), (&seen.0, &seen.1), &name, depth);
+            let _ = answer.send(shown.await);
+        });
+        let stopped = |_| Error::new(Code::Unavailable, "this master no longer leads");
+        if answered.await.map_err(stopped)?? {
             return Err(Error::new(
                 Code::InvalidArgument,
                 "source and target are the same objects under two addresses, or contain each other: choose another target",
@@ -63,6 +47,39 @@ impl Runner {
         }
         Ok(())
     }
+}
+
+/// Puts an object into one place, looks for it in the other, and deletes it.
+async fn shows(
+    written: Directory<'_>,
+    seen: Directory<'_>,
+    name: &str,
+    depth: Depth,
+) -> Result<bool> {
+    let writer = writer_of(&**written.0)?;
+    let key = [written.1, name.as_bytes()].concat();
+    let probe = writer
+        .put(NewObject::new(&key, Bytes::new(), &Precondition::Absent))
+        .await;
+    let probe = probe.map_err(|error| {
+        Error::from(error).context("cannot prove that source and target are different places")
+    })?;
+    let (store, prefix) = seen;
+    let is_seen = match depth {
+        Depth::Directory => {
+            let found = store.version(&[prefix, name.as_bytes()].concat()).await;
+            found.map(|found| found.is_some())
+        }
+        Depth::Recursive => {
+            let is_probe = |object: &Object| object.key.ends_with(name.as_bytes());
+            let pages = store.list(prefix, depth);
+            pages
+                .try_any(|page| ready(page.objects.iter().any(is_probe)))
+                .await
+        }
+    };
+    writer.delete(&key, Deletion::Only(&probe.content)).await?;
+    Ok(is_seen?)
 }
 
 /// The file system that the target of a move had at its start.

@@ -127,14 +127,14 @@ impl Guards {
             };
             context
                 .through
-                .require_apart((&*to.store, target), (&*from.store, source), depth)
+                .require_apart((&to.store, target), (&from.store, source), depth)
                 .await?;
             for side in &sides {
                 context
                     .through
                     .require_apart(
-                        (&*context.mounts.side(from.mount, *side)?, source),
-                        (&*to.store, target),
+                        (&context.mounts.side(from.mount, *side)?, source),
+                        (&to.store, target),
                         depth,
                     )
                     .await?;
