@@ -7,6 +7,7 @@ use forebay_testkit::{
 };
 use std::{
     fs::{self, File},
+    net::{Ipv4Addr, SocketAddr},
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::Arc,
@@ -27,13 +28,17 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn new() -> World {
+        World::with_address((Ipv4Addr::LOCALHOST, 0).into())
+    }
+
+    pub(crate) fn with_address(address: SocketAddr) -> World {
         let store = Arc::new(Memory::new(&[BUCKET]));
         let credentials = Credentials {
             access_key: "scenario".to_owned(),
             secret_key: "not-a-secret-at-all".to_owned(),
         };
         let backend: Arc<dyn Backend> = store.clone();
-        let server = S3Server::start(backend, Some(credentials.clone())).unwrap();
+        let server = S3Server::start_at(address, backend, Some(credentials.clone())).unwrap();
         // Not in memory: a cache on tmpfs cannot be told from a disk by what it does.
         let dir = tempfile::Builder::new()
             .prefix("forebay-e2e-")

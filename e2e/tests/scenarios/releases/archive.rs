@@ -2,11 +2,16 @@
 
 use crate::world::World;
 use forebay_testkit::process::{Forebay, forebay};
+use rustix::thread::{UnshareFlags, unshare_unsafe};
 use std::{
-    fs,
+    fs::{self, File},
+    io::Write as _,
     path::{Path, PathBuf},
     process::Command,
 };
+
+/// A line for each archive, with the endpoint of its bucket.
+const ENDPOINTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/releases/endpoints.txt");
 
 fn path(release: &str, name: &str) -> PathBuf {
     let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("releases");
@@ -48,11 +53,33 @@ pub(super) fn pack_as(release: &str, world: &World, name: &str, members: &[&str]
         "-czf",
     ];
     tar(world.dir.path(), &args, &archive, members);
+    let mut endpoints = File::options().append(true).open(ENDPOINTS).unwrap();
+    writeln!(endpoints, "{release}/{name} {}", world.server.endpoint).unwrap();
 }
 
-/// A world with the files of an archive. Its bucket is empty.
+/// A world with the files of an archive. Its bucket is empty, and on another endpoint.
 pub(crate) fn unpack(release: &str, name: &str) -> World {
-    let world = World::new();
+    extract(release, name, World::new())
+}
+
+/// Like [`unpack`], with the endpoint of the archive: any other is another store. Moves this thread to a new network
+/// namespace, where that port is free.
+pub(super) fn revive(release: &str, name: &str) -> World {
+    #[expect(unsafe_code, reason = "rustix has no safe call for it")]
+    // SAFETY: the thread keeps its table of descriptors.
+    unsafe { unshare_unsafe(UnshareFlags::NEWNET) }.unwrap();
+    let up = Command::new("ip")
+        .args(["link", "set", "lo", "up"])
+        .status();
+    assert!(up.unwrap().success());
+    let endpoints = fs::read_to_string(ENDPOINTS).unwrap();
+    let prefix = format!("{release}/{name} http://");
+    let address = endpoints.lines().find_map(|it| it.strip_prefix(&prefix));
+    let address = address.unwrap().parse().unwrap();
+    extract(release, name, World::with_address(address))
+}
+
+fn extract(release: &str, name: &str, world: World) -> World {
     let args = ["--xattrs", "--no-same-owner", "-xzf"];
     tar(world.dir.path(), &args, &path(release, name), &[]);
     world

@@ -2,7 +2,7 @@
 
 use super::{
     KEY, PATIENCE,
-    archive::{pack, unpack},
+    archive::{pack, revive, unpack},
     command, crash, kill, local_master, masters, run, start_playground,
     tree::{self, SHOWN},
 };
@@ -212,7 +212,7 @@ fn assert_whole(world: &World, masters: &str) {
 #[test]
 fn a_local_directory_opens_after_a_stop_and_after_a_kill() {
     for name in ["local-stopped", "local-killed"] {
-        let world = unpack("0.1", name);
+        let world = revive("0.1", name);
         let dump = || {
             command("", "journal dump")
                 .arg(world.dir.path().join("state/master"))
@@ -238,7 +238,7 @@ fn a_local_directory_opens_after_a_stop_and_after_a_kill() {
 
 #[test]
 fn masters_that_have_applied_different_parts_of_the_journal_agree() {
-    let world = unpack("0.1", "cluster");
+    let world = revive("0.1", "cluster");
     let playground = start_playground(&world, "cluster", CLUSTER);
     let masters = masters(&playground);
     assert_whole(&world, &masters);
@@ -290,7 +290,7 @@ fn masters_that_have_applied_different_parts_of_the_journal_agree() {
 
 #[test]
 fn a_backup_is_restored() {
-    tree::assert_backup_as_recorded(&unpack("0.1", "cluster"), "");
+    tree::assert_backup_as_recorded(&revive("0.1", "cluster"), "");
 }
 
 fn copy(from: &Path, to: &Path) {
@@ -307,7 +307,8 @@ fn copy(from: &Path, to: &Path) {
 
 #[test]
 fn a_migration_that_has_ended_after_the_journal_goes_on_with_the_tables() {
-    let (world, original) = (unpack("0.1", "cluster"), unpack("0.1", "cluster"));
+    let original = unpack("0.1", "cluster");
+    let world = revive("0.1", "cluster");
     for master in ["cluster/master-0", "cluster/master-1"] {
         // Without a quorum, it migrates and appends nothing.
         let (dir, config) = (
@@ -341,7 +342,7 @@ fn a_migration_that_has_ended_after_the_journal_goes_on_with_the_tables() {
 fn a_migration_survives_kills_at_any_time() {
     for name in ["local-stopped", "local-killed"] {
         for delay_ms in [0, 2, 5, 10, 20, 40] {
-            let world = unpack("0.1", name);
+            let world = revive("0.1", name);
             let command: Forebay = world
                 .with_store("local")
                 .arg("--data-dir")

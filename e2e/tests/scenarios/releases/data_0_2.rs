@@ -2,7 +2,7 @@
 
 use super::{
     PATIENCE,
-    archive::{pack, unpack},
+    archive::{pack, revive},
     assert_at_floor, assert_stored, command, crash, kill, local_master, masters, run,
     start_playground,
     tree::{self, SHOWN},
@@ -121,7 +121,7 @@ fn record_local() {
 
 #[test]
 fn dirty_guarded_unsent_and_scratch_files_of_a_killed_mount_are_whole() {
-    let world = unpack("0.2", "local");
+    let world = revive("0.2", "local");
     let dump = command("", "journal dump").arg(world.dir.path().join("state/master"));
     let dump = dump.output().unwrap();
     for name in [
@@ -191,7 +191,7 @@ fn record_guards() {
 
 #[test]
 fn what_a_mapping_has_synced_under_a_guard_is_uploaded() {
-    let world = unpack("0.2", "guards");
+    let world = revive("0.2", "guards");
     let local = local_with_large_files(&world);
     let changed = world.at("changed/file");
     assert!(fs::read(&changed).unwrap() == content("ab"));
@@ -299,7 +299,7 @@ fn record_cluster() {
 
 #[test]
 fn a_replica_is_persisted_and_an_interrupted_snapshot_is_installed() {
-    let world = unpack("0.2", "cluster");
+    let world = revive("0.2", "cluster");
     let dump = command("", "journal dump").arg(world.dir.path().join("cluster/master-0"));
     assert!(dump.output().unwrap().contains("SetDetails {"));
     let down = world.server.inject(Fault::new(Effect::Hold).on(Op::Put));
@@ -327,5 +327,5 @@ fn a_replica_is_persisted_and_an_interrupted_snapshot_is_installed() {
 
 #[test]
 fn a_backup_is_restored() {
-    tree::assert_backup_as_recorded(&unpack("0.2", "cluster"), " -o write=back");
+    tree::assert_backup_as_recorded(&revive("0.2", "cluster"), " -o write=back");
 }

@@ -1,7 +1,7 @@
 //! Data directories and backups of version 0.5: at feature level 3, and at level 0, because an upgrade never raised it.
 
 use super::{
-    archive::{pack, unpack},
+    archive::{pack, revive},
     assert_at_floor, assert_stored,
     data_0_2::local,
     features::{self, Release},
@@ -49,7 +49,7 @@ fn a_restored_backup_keeps_its_metadata_and_finishes_its_move() {
 #[test]
 #[ignore = "writes an archive: make fixtures RELEASE=0.5"]
 fn record_level_0() {
-    let world = unpack("0.2", "local");
+    let world = revive("0.2", "local");
     let refuse = |effect, below| {
         world
             .server
@@ -71,7 +71,7 @@ fn record_level_0() {
 
 #[test]
 fn dirty_unsent_and_scratch_files_at_level_0_are_whole_and_the_level_rises() {
-    let world = unpack("0.5", "level-0");
+    let world = revive("0.5", "level-0");
     let identity = fs::read_to_string(world.dir.path().join("state/master/forebay.json")).unwrap();
     assert!(identity.contains(r#""format":1"#), "{identity}");
     let local = local(&world);

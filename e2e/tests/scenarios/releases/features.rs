@@ -4,7 +4,7 @@
 
 use super::{
     PATIENCE,
-    archive::{pack_as, unpack},
+    archive::{pack_as, revive},
     assert_at_floor, assert_stored,
     bucket::{self, OBJECTS},
     command, crash, local_master, masters, run,
@@ -40,7 +40,7 @@ const RULES: [(&str, &str); 2] = [
 const MOVING: [&str; 3] = ["copied", "copying", "moved"];
 const OPEN_LOCKED: &str = "from fcntl import *; fd = os.open('locked/file', os.O_RDWR)";
 
-/// The arguments for the mounts of the bucket. Every start repeats them, because each world has another endpoint.
+/// The arguments for the mounts of the bucket.
 fn mounts(world: &World) -> Vec<String> {
     let uris =
         ["back", "cached", "locked", "moving"].map(|dir| format!("/{dir}=s3://{BUCKET}/{dir}"));
@@ -250,8 +250,8 @@ struct Recorded {
 }
 
 impl Recorded {
-    fn unpack(release: Release, name: &str) -> Recorded {
-        let world = unpack(release.name, name);
+    fn revive(release: Release, name: &str) -> Recorded {
+        let world = revive(release.name, name);
         bucket::restore(&world);
         let refusal = |key: &str| Fault::new(Effect::AccessDenied).on(Op::Get).below(key);
         Recorded {
@@ -345,7 +345,7 @@ fn assert_moved(world: &World, root: &Path) {
 }
 
 pub(super) fn a_killed_mount_keeps_its_data_and_finishes_its_move(release: Release) {
-    let mut recorded = Recorded::unpack(release, "local");
+    let mut recorded = Recorded::revive(release, "local");
     let local = start_local(&recorded.world);
     let master = local_master(&recorded.world);
     assert_locked(&local.mount_point);
@@ -356,7 +356,7 @@ pub(super) fn a_killed_mount_keeps_its_data_and_finishes_its_move(release: Relea
 }
 
 pub(super) fn a_crashed_cluster_keeps_its_data_and_finishes_its_move(release: Release) {
-    let mut recorded = Recorded::unpack(release, "cluster");
+    let mut recorded = Recorded::revive(release, "cluster");
     let dir = recorded.world.dir.path().join("cluster/master-0");
     let dump = command("", "journal dump").arg(dir).output().unwrap();
     for name in ["AddUsage(", "Deletion {", "Lock(", "Relocate("] {
@@ -372,7 +372,7 @@ pub(super) fn a_crashed_cluster_keeps_its_data_and_finishes_its_move(release: Re
 }
 
 pub(super) fn a_restored_backup_keeps_its_metadata_and_finishes_its_move(release: Release) {
-    let mut recorded = Recorded::unpack(release, "cluster");
+    let mut recorded = Recorded::revive(release, "cluster");
     tree::restore_backup(&recorded.world);
     let playground = start_cluster(&recorded.world, "restored", &["--masters=1", "--workers=1"]);
     // A restore ends all locks.

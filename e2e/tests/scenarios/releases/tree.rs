@@ -34,7 +34,7 @@ fn show(masters: &str) -> Vec<Value> {
         if fields.get("kind").is_some_and(|kind| kind == "directory") {
             fields.remove("mtime_ns");
         }
-        // Each test has its own server.
+        // The records lack these.
         if let Some(Value::Object(options)) = fields.get_mut("options") {
             options.remove("endpoint");
             options.remove("secondary.endpoint");
