@@ -14,6 +14,7 @@ ALLOWED = {
     "marker's ETag": "Its ETag is the MD5 of no bytes",
     "one part": "an object has one part",
     "stale": "Any other known object that is replaced or deleted there shows with the next listing",
+    "unseen version": "A change of an object that was replaced unseen gives `409`, once",
     "upload id": "In the store, an upload has the metadata `forebay-upload`",
 }
 

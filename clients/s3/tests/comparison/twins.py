@@ -42,6 +42,8 @@ class Twins:
         self._implied = set()
         # The key that has changed in the store since the last sync.
         self._unsynced = None
+        # The keys that have changed in the store, for which the gateway has not refused yet.
+        self._unseen = set()
 
     def call(self, operation, **arguments):
         """Compares the gateway's answer with that of the reference. Returns the status."""
@@ -52,6 +54,12 @@ class Twins:
         if is_stale and found["status"] == 412:
             allow("changed source")
             found = self._gateway.call(operation, **arguments)
+        objects = arguments["Delete"]["Objects"] if "Delete" in arguments else [arguments]
+        unseen = self._unseen & {one.get("Key") for one in objects}
+        if unseen and "OperationAborted" in str(found):
+            allow("unseen version")
+            self._unseen -= unseen
+            found = self._gateway.call(operation, **arguments)
         self.steps[-1] += f" -> {found['status']}"
         for name in amazon.omissions(self.reference, operation, arguments.get("Key")):
             if name not in expected:
@@ -61,7 +69,6 @@ class Twins:
             self._implied.discard(arguments["Key"])
         elif operation in ("delete_object", "delete_objects"):
             allow("lasting marker")
-            objects = arguments["Delete"]["Objects"] if "Delete" in arguments else [arguments]
             self._implied |= {one["Key"] for one in objects if one["Key"].endswith("/")}
         self._hide_markers()
         return found["status"]
@@ -69,6 +76,7 @@ class Twins:
     def change_in_store(self, operation, **arguments):
         self._record("store", operation, arguments)
         self._unsynced = arguments["Key"]
+        self._unseen.add(arguments["Key"])
         for side in self.reference, self._behind:
             side.call(operation, **arguments)
         # A hidden marker shows again if this has emptied its directory.
