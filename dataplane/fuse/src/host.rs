@@ -25,6 +25,7 @@ use forebay_service::Shutdown;
 use forebay_vfs::{NodeWorker, Vfs};
 use futures::{FutureExt as _, future::BoxFuture};
 use prometheus_client::registry::Registry;
+use quick_cache::sync::Cache;
 use std::{
     fs::File,
     io,
@@ -45,6 +46,9 @@ use tokio_util::{
 /// How long unmounting waits for requests under way and for files that are still open. After that the
 /// end of the process takes the mount down.
 const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Markers of arrays that a mount remembers between their lookup and their `open`.
+const ARRAY_MARKERS: usize = 1_024;
 
 /// A mounted file system.
 pub struct FuseHost {
@@ -175,6 +179,7 @@ impl FuseHost {
             mounter: mounter.clone(),
             invalidations,
             walks: Arc::default(),
+            array_markers: Arc::new(Cache::new(ARRAY_MARKERS)),
             cpu_latency,
             device,
             capabilities,

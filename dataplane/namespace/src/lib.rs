@@ -10,6 +10,7 @@
 //! No module uses one that uses it: `mounts`, `sync`, `tree`, `change`, `keys` and `jobs`, and `term` build on each other in this
 //! order.
 
+mod arrays;
 pub mod change;
 pub mod error;
 pub mod following;

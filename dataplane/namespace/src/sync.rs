@@ -2,6 +2,7 @@
 //! long the answer may be cached.
 
 use self::{
+    ahead::Histories,
     comparisons::{Comparisons, Key},
     context::Context,
     failures::{DirectoryFailures, Outages},
@@ -34,6 +35,7 @@ use renewals::Renewals;
 use std::{future::Future, sync::Arc, time::Duration};
 use tokio::{sync::OwnedRwLockWriteGuard, time::Instant};
 
+mod ahead;
 mod comparisons;
 mod context;
 mod diff;
@@ -63,7 +65,7 @@ mod walks;
 pub use freshness::Asker;
 pub(crate) use listings::ranges::{Compared, Request};
 pub use readable::Readable;
-pub(crate) use strict::Call;
+pub use strict::Call;
 
 /// How long an answer may be cached that could not be compared with the under store.
 const STALE_LEASE: Duration = Duration::from_secs(1);
@@ -88,6 +90,7 @@ pub struct Sync {
     refresh_ahead: RefreshAhead,
     renewals: Arc<Renewals>,
     strict: Arc<Strict>,
+    histories: Arc<Histories>,
     comparisons: Arc<Comparisons>,
     failures: Arc<DirectoryFailures>,
     outages: Arc<Outages>,
@@ -143,6 +146,7 @@ impl Sync {
             walks,
             refresh_ahead,
             renewals: Arc::default(),
+            histories: Arc::default(),
             comparisons,
             failures,
             outages,

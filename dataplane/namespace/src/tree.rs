@@ -4,8 +4,9 @@
 //! Reads of single inodes run on the calling task: they are nearly always served from memory, and a switch to
 //! another thread would cost more.
 
-use super::sync::{Asker, Sync};
+use super::sync::{Asker, Call, Sync};
 use crate::{
+    arrays::Arrays,
     error::{Error, Result},
     live::Live,
     paths::{prefix_in, segments},
@@ -17,7 +18,8 @@ use forebay_meta::{DirEntry, Meta, Placed};
 use forebay_seal::reference::Signer;
 use forebay_types::{
     Attr, Code, ContentVersion, FileId, FileKind, FileRef, Fingerprint, Ino, Name, SCRATCH_PREFIX,
-    Tag, strict::Scope,
+    Tag,
+    strict::{Scope, Walker, is_array_marker},
 };
 use forebay_ufs::is_of_directory;
 use std::{
@@ -70,6 +72,7 @@ pub struct Namespace {
     large_listings: Arc<Semaphore>,
     signer: Arc<OnceLock<Signer>>,
     pub(crate) live: Arc<Live>,
+    pub(crate) arrays: Arc<Arrays>,
 }
 
 impl Namespace {
@@ -87,6 +90,7 @@ impl Namespace {
             large_listings: Arc::new(Semaphore::new(LARGE_LISTINGS)),
             signer: Arc::default(),
             live: Arc::default(),
+            arrays: Arc::default(),
         }
     }
 
@@ -168,7 +172,14 @@ impl Namespace {
         parent: Ino,
         name: &Name,
     ) -> Result<(Option<Attr>, Duration)> {
-        let lease = self.sync.name_strictly(parent, name).await?;
+        let call = Call::now();
+        let lease = self.sync.name_strictly(parent, name, call).await?;
+        if is_array_marker(name.as_bytes())
+            && let Some(found) = self.meta.lookup(parent, name)?
+            && self.is_strict(parent, name.as_bytes(), Some(&found))?
+        {
+            self.follow_array(parent, call).await?;
+        }
         Ok((self.meta.lookup(parent, name)?, lease))
     }
 
@@ -231,7 +242,11 @@ impl Namespace {
     }
 
     /// The same for a program that acts on the listing. See [`Sync::directory_strictly`].
-    pub async fn open_dir_strictly(&self, dir: Ino, walker: u64) -> Result<(Attr, Ino, Duration)> {
+    pub async fn open_dir_strictly(
+        &self,
+        dir: Ino,
+        walker: Walker,
+    ) -> Result<(Attr, Ino, Duration)> {
         let lease = self.sync.directory_strictly(dir, walker).await?;
         self.opened(dir, lease)
     }

@@ -3,7 +3,8 @@
 use crate::{convert::status, v1};
 use bytes::Bytes;
 use forebay_types::{
-    Attr, ContentVersion, FileKind, Ino, Special, XattrChange, Xattrs, strict::Scope,
+    Attr, ContentVersion, FileKind, Ino, Special, XattrChange, Xattrs,
+    strict::{Scope, Walker},
 };
 use tonic::Status;
 
@@ -121,6 +122,7 @@ impl From<Scope> for v1::StrictScope {
     fn from(scope: Scope) -> v1::StrictScope {
         match scope {
             Scope::Nothing => v1::StrictScope::Nothing,
+            Scope::Listings => v1::StrictScope::Listings,
             Scope::Absences => v1::StrictScope::Absences,
             Scope::Everything => v1::StrictScope::Everything,
         }
@@ -131,9 +133,33 @@ impl From<v1::StrictScope> for Scope {
     fn from(scope: v1::StrictScope) -> Scope {
         match scope {
             v1::StrictScope::Nothing => Scope::Nothing,
+            v1::StrictScope::Listings => Scope::Listings,
             v1::StrictScope::Absences => Scope::Absences,
             v1::StrictScope::Everything => Scope::Everything,
         }
+    }
+}
+
+impl v1::ReadDirRequest {
+    /// A request of a program that acts on the listing.
+    pub fn strict(dir: Ino, walker: Walker) -> v1::ReadDirRequest {
+        v1::ReadDirRequest {
+            ino: dir.0,
+            strictly: true,
+            walker: walker.process,
+            has_opened: walker.has_opened,
+            is_traversing: walker.is_traversing,
+            ..v1::ReadDirRequest::default()
+        }
+    }
+
+    /// The process of such a request.
+    pub fn strict_walker(&self) -> Option<Walker> {
+        self.strictly.then_some(Walker {
+            process: self.walker,
+            has_opened: self.has_opened,
+            is_traversing: self.is_traversing,
+        })
     }
 }
 

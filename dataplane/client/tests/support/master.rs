@@ -309,6 +309,7 @@ impl FakeMaster {
             let child = parent.children.get(request.name.as_ref());
             let attr = child.map(|ino| state.nodes[ino].attr);
             let whole = (state.small && request.whole).then(|| v1::ReadDirResponse {
+                index: 0,
                 mount: 0,
                 scope: 0,
                 is_in_memory: false,
@@ -429,6 +430,7 @@ impl Metadata for FakeMaster {
         let rows = dir.entries(&state, limit, false);
         let lease_ms = self.lease_ms();
         let first = v1::ReadDirResponse {
+            index: 0,
             mount: 0,
             scope: 0,
             is_in_memory: false,

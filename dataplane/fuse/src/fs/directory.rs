@@ -62,6 +62,8 @@ pub fn rows(listing: &Listing, root: Ino, offset: u64) -> impl Iterator<Item = R
 pub struct Directories {
     open: Mutex<OpenDirs>,
     handed_out: Cache<Ino, Weak<Listing>>,
+    /// Directories that programs open for `fsync` or an ioctl, and not to list them.
+    unread: Cache<Ino, ()>,
 }
 
 struct OpenDirs {
@@ -78,6 +80,7 @@ impl Default for Directories {
                 snapshots: HashMap::new(),
             }),
             handed_out: Cache::new(REMEMBERED),
+            unread: Cache::new(REMEMBERED),
         }
     }
 }
@@ -102,12 +105,25 @@ impl Directories {
         (handle, same)
     }
 
+    /// Notes that a directory was opened for something else than a listing.
+    pub fn note_unread(&self, dir: Ino) {
+        self.unread.insert(dir, ());
+    }
+
+    /// A handle without a snapshot, if the directory is unlikely to be read. A database opens its directory for each commit.
+    pub fn open_unread(&self, dir: Ino) -> Option<u64> {
+        self.unread.get(&dir)?;
+        let mut open = self.open.lock();
+        open.last += 1;
+        Some(open.last)
+    }
+
     /// The snapshot of a handle.
     pub fn get(&self, handle: u64) -> Option<Arc<Listing>> {
         self.open.lock().snapshots.get(&handle).cloned()
     }
 
-    /// Gives a handle of a predecessor a snapshot.
+    /// Gives a snapshot to a handle without one, such as that of a predecessor.
     pub fn resume(&self, handle: u64, listing: Arc<Listing>) {
         self.open.lock().snapshots.insert(handle, listing);
     }

@@ -22,7 +22,7 @@ use crate::{
     metrics::Metrics,
 };
 use forebay_client::{LocalWorker, LockSession, disk::Disk, sharing};
-use forebay_types::{Attr, Code, FileKind, Ino, Name, Special};
+use forebay_types::{Attr, Code, FileKind, Ino, Name, Special, strict::Walker};
 use forebay_vfs::{
     Entry, Leased, Listing, Namespace, Place, Served, Space, Target, Usage, Vfs, Volume,
 };
@@ -50,7 +50,7 @@ pub struct Fs<B> {
     pub(super) writing: Option<Writing>,
     pub(super) drafts: Arc<OpenDrafts<B>>,
     pub(super) second_opens: SecondOpens,
-    directories: Directories,
+    pub(crate) directories: Directories,
     granted: Mutex<GrantedNames>,
     ownership: RwLock<Ownership>,
     usage: LastUsage,
@@ -101,6 +101,7 @@ pub struct OpenDir {
     pub keep_cache: bool,
     /// It was listed in the store, and the kernel must drop the names that have changed before the program goes on.
     pub is_strict: bool,
+    pub is_of_table: bool,
 }
 
 impl<B: Backing> Fs<B> {
@@ -525,25 +526,27 @@ impl<B: Backing> Fs<B> {
         (shown, shown == attr.serial)
     }
 
-    /// Opens a directory: a snapshot. `walk` gives the number of the caller's walk, or 0.
-    pub async fn opendir(&self, ino: Ino, walk: impl Fn() -> u64) -> Result<OpenDir> {
-        let listing = self.listing(ino, walk).await?;
+    /// Opens a directory: a snapshot.
+    pub async fn opendir(&self, ino: Ino, walker: impl Fn() -> Walker) -> Result<OpenDir> {
+        let listing = self.listing(ino, walker).await?;
         let is_strict = listing.is_strict();
+        let is_of_table = listing.is_of_table();
         let (handle, keep_cache) = self.directories.open(listing);
         Ok(OpenDir {
             handle,
             keep_cache,
             is_strict,
+            is_of_table,
         })
     }
 
     /// The snapshot of an open directory, and how long the kernel may keep what is in it: no longer
-    /// than nothing of it has changed. Ready at the first poll, unless a predecessor of this process opened it.
+    /// than nothing of it has changed. Ready at the first poll, unless the handle has none yet.
     pub async fn snapshot(&self, ino: Ino, handle: u64) -> Result<(Arc<Listing>, Duration)> {
         let listing = if let Some(listing) = self.directories.get(handle) {
             listing
         } else {
-            let listing = self.listing(ino, || 0).await?;
+            let listing = self.listing(ino, Walker::default).await?;
             self.directories.resume(handle, listing.clone());
             listing
         };
@@ -551,12 +554,12 @@ impl<B: Backing> Fs<B> {
         Ok((listing, valid))
     }
 
-    async fn listing(&self, ino: Ino, walk: impl Fn() -> u64) -> Result<Arc<Listing>> {
-        self.look_at(ino, |at| self.listing_at(at.value, &walk))
+    async fn listing(&self, ino: Ino, walker: impl Fn() -> Walker) -> Result<Arc<Listing>> {
+        self.look_at(ino, |at| self.listing_at(at.value, &walker))
             .await
     }
 
-    async fn listing_at(&self, at: Location, walk: impl Fn() -> u64) -> Result<Arc<Listing>> {
+    async fn listing_at(&self, at: Location, walker: impl Fn() -> Walker) -> Result<Arc<Listing>> {
         let Location::At(ino) = at else {
             return Ok(Arc::new(Listing::new(self.empty_root(), Ino::ROOT, [])));
         };
@@ -564,7 +567,7 @@ impl<B: Backing> Fs<B> {
             .vfs
             .patiently(ino, || {
                 self.volume()
-                    .read_dir_strictly(ino, |draft| Ino(draft.0), &walk)
+                    .read_dir_strictly(ino, |draft| Ino(draft.0), &walker)
             })
             .await?;
         if listing.has_links()

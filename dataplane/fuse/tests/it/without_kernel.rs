@@ -10,7 +10,7 @@ use forebay_fuse::{
 };
 use forebay_proto::v1;
 use forebay_rpc::Dialer;
-use forebay_types::{Code, Ino};
+use forebay_types::{Code, Ino, strict::Walker};
 use forebay_vfs::{DirtySnapshot, DraftId, Namespace, Snapshot, Source, Vfs};
 use futures::FutureExt;
 use std::{fs::File, io, pin::pin, sync::Arc, time::Duration};
@@ -234,9 +234,9 @@ async fn a_snapshot_of_a_directory_stays_and_loses_its_lease_with_the_first_chan
     let f = fixture(true).await;
     let dir = f.master.add_dir(ROOT, "d");
     f.master.add_file(dir, "a", 1);
-    let first = f.fs.opendir(Ino(dir), || 0).await.unwrap();
+    let first = f.fs.opendir(Ino(dir), Walker::default).await.unwrap();
     let again =
-        f.fs.opendir(Ino(dir), || 0)
+        f.fs.opendir(Ino(dir), Walker::default)
             .now_or_never()
             .expect("cached")
             .unwrap();
@@ -254,7 +254,7 @@ async fn a_snapshot_of_a_directory_stays_and_loses_its_lease_with_the_first_chan
     changes.recv().await.unwrap();
     let (old, valid) = f.fs.snapshot(Ino(dir), first.handle).await.unwrap();
     assert_eq!((old.entries(0).count(), valid), (1, Duration::ZERO));
-    let third = f.fs.opendir(Ino(dir), || 0).await.unwrap();
+    let third = f.fs.opendir(Ino(dir), Walker::default).await.unwrap();
     assert!(!third.keep_cache);
     assert_eq!(
         f.fs.snapshot(Ino(dir), third.handle)

@@ -14,6 +14,8 @@ use forebay_types::{
 use std::{cmp::Reverse, time::Instant};
 
 const PLACES: usize = 32;
+/// Requests of a listing from which freezing is recommended.
+const DEAR_LISTING: usize = 10;
 
 pub(crate) async fn explain(term: &LeaderTerm, path: &[u8]) -> Result<Explanation> {
     let (found, meta) = (term.namespace.resolve(path).await?, term.namespace.meta());
@@ -107,11 +109,21 @@ async fn explain_directory(term: &LeaderTerm, dir: Ino) -> Result<Explanation> {
             .map(|mount| mount.spec.uri.clone())
             .unwrap_or_default(),
         compared_ns: state.synced_ns.unwrap_or(0),
-        advice: "It is a directory: name a file to see where it is cached.".to_owned(),
+        advice: directory_advice(namespace.sync().requests_of_listing(dir).await?),
         strict: namespace.sync().explain_strictness(dir)?,
         is_directory: true,
         ..Explanation::default()
     })
+}
+
+/// `requests`: those that each listing of the directory, or a walk over it, sends to the store at least.
+fn directory_advice(requests: usize) -> String {
+    if requests < DEAR_LISTING {
+        return "It is a directory: name a file to see where it is cached.".to_owned();
+    }
+    format!(
+        "Each program that lists all of it waits for {requests} or more requests to the store; if its files do not change, freeze the mount."
+    )
 }
 
 /// What keeps a worker from caching more of a mount, with the remedy.

@@ -170,6 +170,11 @@ impl Hub {
         state.latest
     }
 
+    /// The index of the last change that was published.
+    pub(crate) fn latest(&self) -> u64 {
+        self.state.lock().latest
+    }
+
     /// Everything that is published after the call. The first message is sent at once, so that the subscriber
     /// knows when its subscription is active.
     pub(crate) fn subscribe(

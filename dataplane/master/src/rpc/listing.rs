@@ -37,6 +37,8 @@ pub(super) struct Listing {
     lease: Duration,
     setting: Setting,
     scope: Scope,
+    /// See [`v1::ReadDirResponse::index`].
+    pub(super) index: u64,
     /// The directory and its parent, for the first message.
     first: Option<(Attr, Ino)>,
     portion: usize,
@@ -56,8 +58,8 @@ impl Listing {
         limit: Option<u64>,
     ) -> Result<Listing> {
         let dir = Ino(request.ino);
-        let (attr, parent, lease) = if request.strictly {
-            namespace.open_dir_strictly(dir, request.walker).await?
+        let (attr, parent, lease) = if let Some(walker) = request.strict_walker() {
+            namespace.open_dir_strictly(dir, walker).await?
         } else {
             namespace.open_dir(dir).await?
         };
@@ -66,6 +68,7 @@ impl Listing {
         let mut listing = Listing {
             setting,
             scope: namespace.scope(dir)?,
+            index: 0,
             namespace: namespace.clone(),
             dir,
             left: limit.unwrap_or(u64::MAX),
@@ -118,6 +121,7 @@ impl Listing {
             is_in_memory: self.setting.is_in_memory,
             settings: self.setting.digest,
             scope: v1::StrictScope::from(self.scope).into(),
+            index: self.index,
             directory: first.map(|(attr, _)| attr.into()),
             parent: first.map_or(0, |(_, parent)| parent.0),
         };

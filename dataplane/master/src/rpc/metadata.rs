@@ -154,7 +154,8 @@ impl Metadata for MetadataService {
         if request.ahead && !tree.is_quickly_listed(dir).await? {
             return Ok(Response::new(stream::empty().boxed()));
         }
-        let listing = Listing::open(&tree, &request, after, limit).await?;
+        let mut listing = Listing::open(&tree, &request, after, limit).await?;
+        listing.index = self.hub.latest();
         if request.is_in_use {
             tree.sync().keep_fresh(dir, limit == Some(1))?;
         }

@@ -6,6 +6,7 @@ use super::{
 };
 use crate::{
     error::{Error, Result, blocking},
+    sync::Call,
     tree::{DIR_BATCH, Namespace, Resolved},
 };
 use forebay_types::{Attr, Code, FileId, FileKind, Ino, MountId, Name, policy::is_within};
@@ -36,6 +37,10 @@ pub enum Found {
 pub enum Unlisted {
     /// List them, as the policy of the mount demands.
     Load,
+    /// List all after this call, unless their mount has `sync=never` or does not change.
+    Relist(Call),
+    /// As `Relist`, but only directories of which something is known.
+    RelistKnown(Call),
     /// List only directories that were never listed.
     LoadOnce,
     /// Use what is known, because nothing else can be cached.
@@ -230,13 +235,17 @@ async fn read(
     if filter.mount.is_some() && filter.mount != state.as_ref().and_then(|state| state.mount) {
         return Ok(());
     }
-    let lists = match unlisted {
-        Unlisted::Load => true,
-        Unlisted::LoadOnce => state.is_some_and(|state| state.synced_ns.is_none()),
-        Unlisted::Skip => false,
-    };
-    if lists && filter.list.is_none() {
-        namespace.sync().directory(dir).await?;
+    let was_listed = state.is_none_or(|state| state.synced_ns.is_some());
+    let sync = namespace.sync();
+    match unlisted {
+        _ if filter.list.is_some() => {}
+        Unlisted::RelistKnown(_) if !was_listed && namespace.meta().is_shorter(dir, 0)? => {}
+        Unlisted::Relist(call) | Unlisted::RelistKnown(call) if sync.follows_store(dir)? => {
+            sync.relist_from_top(dir, call).await?;
+        }
+        Unlisted::LoadOnce if was_listed => {}
+        Unlisted::Skip => {}
+        _ => drop(sync.directory(dir).await?),
     }
     if out.send(Found::Directory(dir)).await.is_err() {
         return Ok(());

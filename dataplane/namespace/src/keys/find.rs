@@ -8,7 +8,11 @@ use crate::{
     tree::Namespace,
 };
 use forebay_proto::v1::{FindKeyRequest, FoundKey};
-use forebay_types::{Attr, Code, FileKind, Ino, KeyForm, Name, strict::Scope};
+use forebay_types::{
+    Attr, Code, FileKind, Ino, KeyForm, Name,
+    strict::{Scope, is_array_marker},
+};
+use std::time::Duration;
 
 /// A name in a directory. If that is strict, a known subdirectory counts without a request, and anything else is compared.
 pub(super) async fn step(
@@ -98,7 +102,7 @@ impl KeyChanges {
     pub async fn look_up(&self, asked: &FindKeyRequest) -> Result<FoundKey> {
         let namespace = &self.namespace;
         let path = &asked.path;
-        let call = Call::now(asked.is_for_writer);
+        let call = Call::of_gateway(Duration::ZERO, asked.is_for_writer);
         if KeyForm::of_path(path) != KeyForm::Path {
             return self.find_odd(path).await;
         }
@@ -108,6 +112,12 @@ impl KeyChanges {
             find_file(namespace, path, call).await?
         };
         let file = attr.filter(|attr| attr.kind == FileKind::File);
+        if file.is_some() && is_strict {
+            let at = Position::of(namespace.meta(), path)?;
+            if is_array_marker(at.rest) {
+                namespace.follow_array(at.dir, call).await?;
+            }
+        }
         let file = file
             .map(|attr| namespace.file(attr.ino, true))
             .transpose()?;

@@ -74,7 +74,7 @@ impl StorePage {
         // From the parent, because the directory itself may be gone.
         let parent = meta.parent(at.dir)?.filter(|_| !at.state.prefix.is_empty());
         let top = parent.map_or(at.dir, |(parent, _)| parent);
-        let call = Call::now(asked.is_for_writer);
+        let call = Call::of_gateway(Duration::ZERO, asked.is_for_writer);
         let compared = namespace
             .sync()
             .request(top, Request::Page(page), call)
@@ -252,7 +252,7 @@ pub async fn list(namespace: &Namespace, asked: &ListKeysRequest) -> Result<List
     let since_ns = Some(asked.since_ns).filter(|since_ns| (1..now_ns).contains(since_ns));
     let since_ns = since_ns.unwrap_or(now_ns);
     let age = Duration::from_nanos(now_ns.abs_diff(since_ns));
-    let call = Call::continuing(age, asked.is_for_writer);
+    let call = Call::of_gateway(age, asked.is_for_writer);
     let mut after = asked.after.to_vec();
     loop {
         let query = Query {

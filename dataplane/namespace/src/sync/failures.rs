@@ -42,10 +42,17 @@ impl DirectoryFailures {
     }
 }
 
-/// Mounts whose under store is unreachable, with the start of the outage (nanoseconds since the Unix epoch) and its
-/// cause.
+struct Outage {
+    /// Nanoseconds since the Unix epoch.
+    since_ns: i64,
+    cause: Error,
+    /// The store gives no answer at all. Otherwise it is slow or refuses requests, and strict calls still ask it.
+    is_silent: bool,
+}
+
+/// Mounts whose under store is unreachable.
 pub(super) struct Outages {
-    mounts: Mutex<BTreeMap<MountId, (i64, Error)>>,
+    mounts: Mutex<BTreeMap<MountId, Outage>>,
     unreachable: Gauge,
 }
 
@@ -61,19 +68,37 @@ impl Outages {
     /// Why the store of the mount is unreachable, if it is.
     pub(super) fn get(&self, mount: MountId) -> Option<Error> {
         let mounts = self.mounts.lock();
-        mounts.get(&mount).map(|(_, error)| error.clone())
+        mounts.get(&mount).map(|outage| outage.cause.clone())
+    }
+
+    /// Why not even a strict call should wait for the store of the mount.
+    pub(super) fn silence(&self, mount: MountId) -> Option<Error> {
+        let mounts = self.mounts.lock();
+        let outage = mounts.get(&mount).filter(|outage| outage.is_silent)?;
+        Some(outage.cause.clone())
+    }
+
+    pub(super) fn set_silent(&self, mount: MountId, is_silent: bool) {
+        if let Some(outage) = self.mounts.lock().get_mut(&mount) {
+            outage.is_silent = is_silent;
+        }
     }
 
     pub(super) fn since_ns(&self, mount: MountId) -> Option<i64> {
-        self.mounts.lock().get(&mount).map(|(since, _)| *since)
+        self.mounts.lock().get(&mount).map(|outage| outage.since_ns)
     }
 
     /// Returns whether the outage was not known yet.
-    pub(super) fn begin(&self, mount: MountId, error: &Error, now_ns: i64) -> bool {
+    pub(super) fn begin(&self, mount: MountId, error: &Error, since_ns: i64) -> bool {
         let mut mounts = self.mounts.lock();
         let known = mounts.contains_key(&mount);
         if !known {
-            mounts.insert(mount, (now_ns, error.clone()));
+            let outage = Outage {
+                since_ns,
+                cause: error.clone(),
+                is_silent: false,
+            };
+            mounts.insert(mount, outage);
             self.unreachable.inc();
         }
         !known

@@ -2,7 +2,7 @@
 
 use forebay_types::{
     MountSpec, SyncPolicy,
-    mount_option::{STRICT, STRICT_OFF, STRICT_ON, SYNC_REQUESTS},
+    mount_option::{STRICT, STRICT_OFF, STRICT_ON},
     strict::Scope,
 };
 use std::time::Duration;
@@ -107,8 +107,10 @@ pub(crate) fn tolerance(policy: SyncPolicy) -> Duration {
 pub(crate) enum Strictness {
     /// Nowhere, for this reason.
     Off(&'static str),
-    /// At gateways, and in table directories.
+    /// Everything at gateways and in table directories, and all other listings.
     Auto,
+    /// As `Auto` without the other listings: the directory is that of a provisioned claim, so only the cluster writes to it.
+    Claim,
     On,
     /// `sync=always`, with which no answer is cached in the first place.
     Always,
@@ -128,13 +130,8 @@ impl Strictness {
             (Some(STRICT_OFF), _) => Strictness::Off("its mount has strict=off"),
             (_, SyncPolicy::Always) => Strictness::Always,
             (Some(STRICT_ON), _) => Strictness::On,
-            // These settings ask for fewer requests.
             (_, SyncPolicy::Never) => Strictness::Off("its mount has sync=never"),
-            (_, SyncPolicy::Interval(_)) => Strictness::Off("its mount has a sync interval"),
-            _ if mount.options.contains_key(SYNC_REQUESTS) => {
-                Strictness::Off("its mount has sync_requests")
-            }
-            (_, SyncPolicy::Auto) => Strictness::Auto,
+            (_, SyncPolicy::Auto | SyncPolicy::Interval(_)) => Strictness::Auto,
         }
     }
 }
@@ -176,7 +173,7 @@ impl Role {
                 is_above_table: true,
                 ..
             } => Scope::Absences,
-            Role::Plain { .. } | Role::Staging => Scope::Nothing,
+            Role::Plain { .. } | Role::Staging => Scope::Listings,
         }
     }
 
@@ -200,10 +197,12 @@ pub(crate) fn scope<E>(
 ) -> Result<Scope, E> {
     Ok(match (strictness, asker) {
         (Strictness::Off(_), _) | (Strictness::Always, Asker::Mount) => Scope::Nothing,
-        (Strictness::On, _) | (Strictness::Auto | Strictness::Always, Asker::Gateway) => {
-            Scope::Everything
-        }
+        (Strictness::On, _) | (_, Asker::Gateway) => Scope::Everything,
         (Strictness::Auto, Asker::Mount) => role()?.scope(),
+        (Strictness::Claim, Asker::Mount) => match role()?.scope() {
+            Scope::Listings => Scope::Nothing,
+            scope => scope,
+        },
     })
 }
 
@@ -228,31 +227,22 @@ pub(crate) fn explain(strictness: Strictness, role: Role) -> String {
         (Strictness::Off(why), _) => ("no", why),
         (Strictness::On, _) => ("yes", "its mount has strict=on"),
         (Strictness::Always, _) => ("yes", "its mount has sync=always"),
-        (Strictness::Auto, Role::Format(format)) => {
-            return format!("yes: it belongs to a table of {format}");
-        }
-        (Strictness::Auto, Role::Columnar) => (
+        (_, Role::Format(format)) => return format!("yes: it belongs to a table of {format}"),
+        (_, Role::Columnar) => (
             "yes",
             "most files of the directory are Parquet, ORC or Avro",
         ),
-        (Strictness::Auto, Role::Partitioned) => {
-            ("yes", "the directory has the partitions of a table")
-        }
-        (Strictness::Auto, Role::Emptied) => ("yes", "it is an empty directory of a table"),
-        (Strictness::Auto, Role::Staging) => ("only at gateways", "a job prepares its files here"),
-        (
-            Strictness::Auto,
-            Role::Plain {
-                is_above_table: true,
-                ..
-            },
-        ) => (
-            "at gateways, and in mounts for missing names",
+        (_, Role::Partitioned) => ("yes", "the directory has the partitions of a table"),
+        (_, Role::Emptied) => ("yes", "it is an empty directory of a table"),
+        _ if role.scope() == Scope::Absences => (
+            "listings and missing names",
             "the directory has a table in it",
         ),
-        (Strictness::Auto, Role::Plain { .. }) => (
-            "only at gateways",
-            "no table was found here; set strict=on for mounts",
+        (Strictness::Claim, _) => ("only at gateways", "it belongs to a provisioned claim"),
+        (_, Role::Staging) => ("listings", "a job prepares its files here"),
+        (_, Role::Plain { .. }) => (
+            "listings",
+            "no table was found here; strict=on adds missing names",
         ),
     };
     format!("{verdict}: {why}")
@@ -263,16 +253,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mount_that_asks_for_fewer_requests_is_strict_only_on_request() {
-        use Scope::{Everything, Nothing};
+    fn only_a_mount_that_does_not_follow_its_store_has_cached_listings() {
+        use Scope::{Everything, Listings, Nothing};
+        let by_default = [Everything, Everything, Listings];
         let minute = SyncPolicy::Interval(Duration::from_mins(1));
         // At a gateway, in a table directory of a mount, and in another one.
         for (sync, option, expected) in [
-            (
-                SyncPolicy::Auto,
-                "events=webhook",
-                [Everything, Everything, Nothing],
-            ),
+            (SyncPolicy::Auto, "events=webhook", by_default),
             (SyncPolicy::Auto, "strict=on", [Everything; 3]),
             (SyncPolicy::Never, "strict=on", [Everything; 3]),
             (
@@ -281,9 +268,9 @@ mod tests {
                 [Everything, Nothing, Nothing],
             ),
             (SyncPolicy::Auto, "strict=off", [Nothing; 3]),
-            (minute, "strict=auto", [Nothing; 3]),
+            (minute, "strict=auto", by_default),
             (SyncPolicy::Never, "strict=auto", [Nothing; 3]),
-            (SyncPolicy::Auto, "sync_requests=60", [Nothing; 3]),
+            (SyncPolicy::Auto, "sync_requests=60", by_default),
             (SyncPolicy::Auto, "listing=false", [Nothing; 3]),
             (SyncPolicy::Auto, "frozen=v1", [Nothing; 3]),
         ] {

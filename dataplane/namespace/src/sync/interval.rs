@@ -5,6 +5,7 @@ use super::{
     comparisons::PAGE,
     freshness::{AUTO, adapted, limited},
 };
+use crate::error::Result;
 use forebay_meta::DirState;
 use forebay_types::{Ino, SyncPolicy, mount_option::SYNC_REQUESTS};
 use std::time::Duration;
@@ -17,6 +18,13 @@ fn unchanged(state: &DirState, since_ns: i64) -> Duration {
 }
 
 impl Sync {
+    /// Whether changes in the store of a directory are meant to show without `forebay fs sync`.
+    pub(crate) fn follows_store(&self, dir: Ino) -> Result<bool> {
+        let mount = self.context.dir_state(dir)?.mount;
+        let policy = self.context.mounts.policy(mount);
+        Ok(policy.is_some_and(|policy| policy != SyncPolicy::Never))
+    }
+
     /// The policy of the directory's mount, with the interval that `auto` stands for there.
     pub(super) fn policy(&self, dir: Ino, state: &DirState) -> Option<SyncPolicy> {
         let policy = self.context.mounts.policy(state.mount)?;

@@ -1,6 +1,6 @@
 //! What a caller gets if a comparison with the under store fails: the last known answer, or the error.
 
-use super::{STALE_LEASE, Sync};
+use super::{Call, STALE_LEASE, Sync};
 use crate::{
     error::{Error, Result},
     pipeline::EntryChanges,
@@ -27,16 +27,29 @@ impl Sync {
         known: Option<Error>,
         comparison: impl Future<Output = Result<EntryChanges>>,
     ) -> Result<Option<Duration>> {
-        self.settle_for(dir, state, known, false, comparison).await
+        self.settle_for(dir, state, known, None, comparison).await
     }
 
-    /// The same, but a caller that would act on the answer by writing gets the error, too.
-    pub(super) async fn settle_for(
+    /// Waits for the comparison of a strict call, unless the store is silent. The last known answer serves only in an outage.
+    pub(super) async fn settle_call(
+        &self,
+        dir: Ino,
+        call: Call,
+        comparison: impl Future<Output = Result<EntryChanges>>,
+    ) -> Result<Option<Duration>> {
+        self.require_leader()?;
+        let state = self.context.dir_state(dir)?;
+        let silence = state.mount.and_then(|mount| self.outages.silence(mount));
+        self.settle_for(dir, &state, silence, Some(call), comparison)
+            .await
+    }
+
+    async fn settle_for(
         &self,
         dir: Ino,
         state: &DirState,
         known: Option<Error>,
-        is_for_writer: bool,
+        call: Option<Call>,
         comparison: impl Future<Output = Result<EntryChanges>>,
     ) -> Result<Option<Duration>> {
         let Some(mount) = state.mount else {
@@ -57,7 +70,11 @@ impl Sync {
                 Err(error) => {
                     self.failures.record(dir, &error);
                     if error.code.is_transient() {
-                        self.begin_outage(mount, &error);
+                        // A store that has exceeded `sync_timeout` may only be slow.
+                        let is_silent = call.is_some() || error.code != Code::Timeout;
+                        self.begin_outage(mount, &error, is_silent);
+                    } else if call.is_some() {
+                        self.check_refusal(mount).await;
                     }
                     error
                 }
@@ -69,18 +86,17 @@ impl Sync {
                 format!("directory with inode {dir} was removed"),
             ));
         }
-        if always || is_for_writer {
+        let required_by = call.and_then(|call| call.required_by);
+        if let Some(who) = always.then_some("sync=always").or(required_by) {
             let code = match error.code {
                 code if code.is_transient() => Code::Unconfirmed,
                 code => code,
             };
-            let who = if always {
-                "sync=always"
-            } else {
-                "a key that can write"
-            };
             let text = format!("cannot ask the under store, as {who} demands: {error}");
             return Err(Error::new(code, text));
+        }
+        if call.is_some() && !error.code.is_transient() && self.outages.get(mount).is_none() {
+            return Err(error);
         }
         self.context.metrics.stale_answers.inc();
         Ok(Some(STALE_LEASE))

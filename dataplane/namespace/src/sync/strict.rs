@@ -12,8 +12,7 @@ use super::{
         Stamp,
         ranges::{Compared, Request},
     },
-    tables::{Tables, is_log, is_partition},
-    walkers::Walk,
+    tables::{Tables, is_partition},
 };
 use crate::{
     error::{Error, Result},
@@ -23,49 +22,60 @@ use crate::{
 use forebay_meta::DirState;
 use forebay_service::Shutdown;
 use forebay_types::{
-    Code, FileKind, Ino, KeyForm, Markers, Name, SyncPolicy,
-    mount_option::MARKERS,
-    strict::{Scope, is_columnar},
+    Code, FileKind, Ino, KeyForm, Markers, MountSpec, Name, SyncPolicy,
+    mount_option::{MARKERS, QUOTA},
+    strict::{Scope, Walker, is_columnar},
 };
-use forebay_ufs::PageQuery;
-use futures::FutureExt as _;
+use futures::{FutureExt as _, future::OptionFuture};
 use quick_cache::sync::Cache;
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{collections::HashSet, convert::Infallible, sync::Arc, time::Duration};
 use tokio::{
-    sync::Mutex,
+    sync::Semaphore,
     time::{Instant, sleep},
 };
 
-/// Processes whose walks are followed.
-const WALKERS: usize = 256;
-/// Values of the option `markers` that stay compiled.
-const MARKER_OPTIONS: usize = 1_024;
+/// Values of the options `markers` and `quota` that stay parsed.
+const PARSED_OPTIONS: usize = 1_024;
+/// Recursive listings that are in memory at a time.
+const TREES: usize = 32;
 /// How long the pages of one listing of a client may share a listing of the store.
 const MAX_PAGING: Duration = Duration::from_mins(10);
 /// Listings that a call joins at most. One may have been made of older pages.
 const JOINS: usize = 3;
 
 /// A call that wants the answer of the store.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Call {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Call {
     /// Only requests count that start after this moment.
-    since: Instant,
-    /// Without the store it fails, instead of getting the last known answer.
-    is_for_writer: bool,
+    pub(super) since: Instant,
+    /// Who must get an error without the store, instead of the last known answer.
+    pub(super) required_by: Option<&'static str>,
 }
 
 impl Call {
-    pub(crate) fn now(is_for_writer: bool) -> Call {
-        Call::continuing(Duration::ZERO, is_for_writer)
+    pub fn now() -> Call {
+        Call {
+            since: Instant::now(),
+            required_by: None,
+        }
     }
 
-    /// The call for a further page of a listing of this age.
-    pub(crate) fn continuing(age: Duration, is_for_writer: bool) -> Call {
+    /// The call of a gateway for a page of a listing of this age, or for a name.
+    pub(crate) fn of_gateway(age: Duration, is_for_writer: bool) -> Call {
         let now = Instant::now();
         let since = now.checked_sub(age).filter(|_| age <= MAX_PAGING);
         Call {
             since: since.unwrap_or(now),
-            is_for_writer,
+            required_by: is_for_writer.then_some("a key that can write"),
+        }
+    }
+
+    #[must_use]
+    pub fn required_by(self, who: &'static str) -> Call {
+        let required_by = Some(who);
+        Call {
+            required_by,
+            ..self
         }
     }
 }
@@ -74,9 +84,11 @@ type Requests = SingleFlight<(Ino, Request), Option<Arc<Compared>>>;
 
 /// What a master remembers for strict answers.
 pub(super) struct Strict {
-    tables: Tables,
-    walks: Cache<u64, Arc<Mutex<Walk>>>,
+    pub(super) tables: Tables,
     markers: Cache<String, Arc<Markers>>,
+    /// The key prefixes of claims, by the value of the option `quota`.
+    claims: Cache<String, Arc<HashSet<Vec<u8>>>>,
+    trees: Semaphore,
     requests: Requests,
 }
 
@@ -84,8 +96,9 @@ impl Strict {
     pub(super) fn new(context: Context, shutdown: &Shutdown) -> Strict {
         Strict {
             tables: Tables::new(context),
-            walks: Cache::new(WALKERS),
-            markers: Cache::new(MARKER_OPTIONS),
+            markers: Cache::new(PARSED_OPTIONS),
+            claims: Cache::new(PARSED_OPTIONS / 16),
+            trees: Semaphore::new(TREES),
             requests: single_flight::owned_by(shutdown),
         }
     }
@@ -95,7 +108,29 @@ impl Strict {
 impl Sync {
     fn strictness(&self, state: &DirState) -> Strictness {
         let mount = state.mount.and_then(|mount| self.context.meta.mount(mount));
-        Strictness::of(mount.as_ref().map(|mount| &*mount.spec))
+        let spec = mount.as_ref().map(|mount| &*mount.spec);
+        match Strictness::of(spec) {
+            Strictness::Auto if spec.is_some_and(|it| self.is_in_claim(it, &state.prefix)) => {
+                Strictness::Claim
+            }
+            strictness => strictness,
+        }
+    }
+
+    /// Whether a key prefix lies in a provisioned claim. The operator gives those directories a quota, and no others.
+    fn is_in_claim(&self, spec: &MountSpec, prefix: &[u8]) -> bool {
+        let has_operator = self.context.meta.policy().is_some();
+        let Some(option) = spec.options.get(QUOTA).filter(|_| has_operator) else {
+            return false;
+        };
+        let parse = || {
+            let quotas = spec.quotas();
+            let prefixes = quotas.limits().map(|(prefix, _)| prefix.into());
+            Ok::<_, Infallible>(Arc::new(prefixes.collect()))
+        };
+        let Ok(claims) = self.strict.claims.get_or_insert_with(option, parse);
+        let mut slashes = (0..prefix.len()).filter(|at| prefix[*at] == b'/');
+        slashes.any(|at| claims.contains(&prefix[..=at]))
     }
 
     /// What is strict in a directory.
@@ -215,44 +250,19 @@ impl Sync {
 
 /// The calls of programs in mounts.
 impl Sync {
-    /// As [`Sync::directory`], but a strict directory is listed now. `walker` stands for the process that asks; 0: unknown.
-    pub async fn directory_strictly(&self, dir: Ino, walker: u64) -> Result<Duration> {
-        let call = Call::now(false);
-        let walk = self.visit(dir, walker).await?;
-        let mut lease = None;
-        if self.scope(dir, Asker::Mount)? != Scope::Everything {
-            lease = Some(self.directory(dir).await?);
+    /// As [`Sync::directory`], but a strict directory is listed now.
+    pub async fn directory_strictly(&self, dir: Ino, walker: Walker) -> Result<Duration> {
+        if self.scope(dir, Asker::Mount)? == Scope::Nothing {
+            return self.directory(dir).await;
         }
-        if self.scope(dir, Asker::Mount)? == Scope::Everything || self.may_be_unrecognized(dir)? {
-            self.require_leader()?;
-            let is_listed = match &walk {
-                Some(walk) => self.list_ahead_of(walk, dir, call).await?,
-                None => false,
-            };
-            lease = if is_listed {
-                None
-            } else {
-                self.relist(dir, call).await?
-            };
-        }
-        if let Some(walk) = walk {
-            walk.lock().await.answered(Instant::now());
-        }
+        self.require_leader()?;
+        let lease = self.relist_for(dir, walker).await?;
         self.require_listable(dir)?;
         Ok(lease.or(self.directory_now(dir)?).unwrap_or_default())
     }
 
-    /// Whether a directory may be a table that only an earlier leader has recognized. It is listed once.
-    fn may_be_unrecognized(&self, dir: Ino) -> Result<bool> {
-        let state = self.context.dir_state(dir)?;
-        Ok(self.strictness(&state) == Strictness::Auto
-            && self.comparisons.listed_at(dir).is_none()
-            && self.strict.tables.role(dir, &state)?.is_undecided())
-    }
-
     /// As [`Sync::name`], but a strict name is compared now.
-    pub async fn name_strictly(&self, dir: Ino, name: &Name) -> Result<Duration> {
-        let call = Call::now(false);
+    pub async fn name_strictly(&self, dir: Ino, name: &Name, call: Call) -> Result<Duration> {
         let is_strict = || {
             let found = self.context.meta.lookup(dir, name)?.map(|attr| attr.kind);
             self.is_strict(dir, name.as_bytes(), found, Asker::Mount)
@@ -267,83 +277,16 @@ impl Sync {
         self.revalidate(dir, name, call).await?;
         Ok(self.name_now(dir, name)?.unwrap_or(STALE_LEASE))
     }
-
-    /// Counts a listing in the walk of its process.
-    async fn visit(&self, dir: Ino, walker: u64) -> Result<Option<Arc<Mutex<Walk>>>> {
-        if walker == 0 || !self.is_leader {
-            return Ok(None);
-        }
-        let parent = self
-            .context
-            .meta
-            .parent(dir)?
-            .map_or(dir, |(parent, _)| parent);
-        let Ok(walk) = self
-            .strict
-            .walks
-            .get_or_insert_with(&walker, || Ok::<_, Infallible>(Arc::default()));
-        walk.lock().await.visit(dir, parent, Instant::now());
-        Ok(Some(walk))
-    }
-
-    /// Whether a page of this walk has the directory. Requests the next page if that pays.
-    async fn list_ahead_of(&self, walk: &Mutex<Walk>, dir: Ino, call: Call) -> Result<bool> {
-        let state = self.context.dir_state(dir)?;
-        let levels = self.strict.tables.levels(dir, &state)?;
-        if levels
-            .iter()
-            .filter_map(|(_, name)| name.as_ref())
-            .any(is_log)
-        {
-            return Ok(false);
-        }
-        // Further threads of the process wait for the page.
-        let mut walk = walk.lock().await;
-        if walk.take_listing(dir) {
-            return Ok(true);
-        }
-        let mut top = dir;
-        for (above, _) in &levels[1..] {
-            if !walk.has_visited(*above) || self.scope(*above, Asker::Mount)? != Scope::Everything {
-                break;
-            }
-            top = *above;
-        }
-        let Some(after) = (top != dir).then(|| walk.next_page(top)).flatten() else {
-            return Ok(false);
-        };
-        let query = PageQuery::recursive(self.context.dir_state(top)?.prefix, after);
-        match self.request(top, Request::Page(query), call).await? {
-            Some(page) => walk.add_page(page.whole.clone(), page.last.clone()),
-            None => walk.add_page(Vec::new(), None),
-        }
-        walk.answered(Instant::now());
-        Ok(walk.take_listing(dir))
-    }
 }
 
 /// Requests that start after a call.
 impl Sync {
-    fn require_leader(&self) -> Result<()> {
+    pub(super) fn require_leader(&self) -> Result<()> {
         if self.is_leader {
             Ok(())
         } else {
             Err(self.context.journal.not_leader())
         }
-    }
-
-    /// Waits for a comparison, as [`Sync::settle`] does. A failure a moment ago does not count, but an outage does.
-    async fn settle_call(
-        &self,
-        dir: Ino,
-        call: Call,
-        comparison: impl Future<Output = Result<EntryChanges>>,
-    ) -> Result<Option<Duration>> {
-        self.require_leader()?;
-        let state = self.context.dir_state(dir)?;
-        let outage = state.mount.and_then(|mount| self.outages.get(mount));
-        self.settle_for(dir, &state, outage, call.is_for_writer, comparison)
-            .await
     }
 
     /// Lists a directory, unless that was done since the call. Returns the lease of the last known answer if that has to do.
@@ -365,9 +308,7 @@ impl Sync {
             let listing = self
                 .listings
                 .list_with(dir, Join::Since(call.since), self.stamp(dir));
-            changes += listing
-                .result_within(self.context.sync_timeout(state))
-                .await?;
+            changes += listing.result_within(self.patience(state.mount)).await?;
             if self.comparisons.listed_at(dir) >= Some(call.since) {
                 break;
             }
@@ -391,10 +332,7 @@ impl Sync {
             let compared = self
                 .names
                 .compare(self.context.key(dir, name)?, Join::Since(call.since));
-            match compared
-                .result_within(self.context.sync_timeout(&state))
-                .await
-            {
+            match compared.result_within(self.patience(state.mount)).await {
                 // The store may list objects but refuse HEAD requests for them.
                 Err(error) if !error.code.is_transient() => {
                     self.list_since(dir, &state, call).await
@@ -412,7 +350,7 @@ impl Sync {
         request: Request,
         call: Call,
     ) -> Result<Option<Arc<Compared>>> {
-        let patience = self.context.sync_timeout(&self.context.dir_state(top)?);
+        let patience = self.patience(self.context.dir_state(top)?.mount);
         let mut compared = None;
         let comparison = async {
             let sync = self.clone();
@@ -436,6 +374,8 @@ impl Sync {
         request: &Request,
         progress: &Progress,
     ) -> Result<Option<Arc<Compared>>> {
+        let turn = matches!(request, Request::Tree(_)).then(|| self.strict.trees.acquire());
+        let _turn = progress.while_waiting_for(OptionFuture::from(turn)).await;
         let needs_stamp = |dir| self.stamp(dir) == Stamp::Always;
         let compared = loop {
             match self
@@ -477,7 +417,10 @@ impl Sync {
         }
         if self.is_shorter(dir, QUICKLY_LISTED).await == Ok(true) {
             // A failure is logged there, and the directory becomes due as usual.
-            let _ = self.list_since(dir, &state, Call::now(false)).await;
+            let listing = self.listings.list(dir, Join::fresh());
+            let _ = listing
+                .result_within(self.context.sync_timeout(&state))
+                .await;
         } else if self
             .comparisons
             .listed_at(dir)

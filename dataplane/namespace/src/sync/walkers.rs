@@ -1,126 +1,164 @@
-//! Decides when a process that lists many table directories gets pages of a recursive listing instead (decision 82). Pure.
+//! Decides which listings of one process may be answered by an earlier request, and what to list ahead of it (decision 82). Pure.
 //!
-//! A page that is listed ahead answers only the process that it was listed for, and only during the same walk. So no answer is
-//! older than the first call of that walk.
+//! A process **walks** a directory that it has listed once it enters a second subdirectory. From that call on, any listing of
+//! the store serves it below that directory, for [`MAX_AGE`] at most. The walk ends when the process pauses, returns to a
+//! directory, or opens a file of a table.
 
-use bytes::Bytes;
-use forebay_types::Ino;
-use std::{collections::HashSet, time::Duration};
+use forebay_types::{Ino, strict::Walker};
+use std::{
+    collections::{HashMap, HashSet},
+    time::Duration,
+};
 use tokio::time::Instant;
 
+/// The oldest listing that serves a walk.
+const MAX_AGE: Duration = Duration::from_secs(5);
 /// A longer pause between two listings ends a walk.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
-/// Visits to further subdirectories of a parent that make a walk evident. A query for one partition has none.
-const BRANCHES: u32 = 2;
-/// Directories that a walk remembers.
+/// Directories that are remembered of a process.
 const REMEMBERED: usize = 16_384;
-/// Fewest directories for which a page pays.
-const USEFUL: usize = 2;
+/// Subdirectories that a process enters before their parent is listed recursively.
+const ENTERED_BEFORE_TREE: usize = 3;
+/// Subdirectories that it enters before the next ones are listed ahead, which is for parents with too many keys.
+const ENTERED_BEFORE_SIBLINGS: usize = 8;
+/// Subdirectories that are listed ahead at most.
+const MAX_SIBLINGS: usize = 32;
+/// Pages of the first recursive listing of a walk. Each further one may have twice as many.
+pub(super) const FIRST_PAGES: usize = 4;
+/// Pages of any recursive listing.
+pub(crate) const MAX_PAGES: usize = 32;
 
 /// The listings of one process.
 #[derive(Default)]
-pub(super) struct Walk {
+pub(super) struct History {
+    /// When its last listing started or ended.
     last: Option<Instant>,
-    visited: HashSet<Ino>,
-    /// The directory of the last listing, unless that was its second in a row.
-    repeatable: Option<Ino>,
-    /// The directory before the current one was listed twice in a row, as a glob does for files and for subdirectories.
+    /// The directory of that listing, after those above it.
+    path: Vec<Ino>,
+    /// How often that directory was listed again.
+    repeats: u32,
+    /// The directory before was listed twice in a row, as a glob does for files and for subdirectories.
     lists_twice: bool,
-    /// Visited directories with a visited subdirectory.
-    parents: HashSet<Ino>,
-    branches: u32,
-    /// Directories that were listed for this walk.
     listed: HashSet<Ino>,
-    cursor: Option<Cursor>,
+    walk: Walk,
 }
 
-/// How far the recursive listing of a directory has come.
-struct Cursor {
-    top: Ino,
-    /// `None` at the end.
-    after: Option<Bytes>,
-    /// Useless pages in a row, and the listings that are left before the next attempt.
-    useless: u32,
-    pause: u32,
+#[derive(Default)]
+struct Walk {
+    entered: HashMap<Ino, Entered>,
+    /// Listings that it has waited for.
+    waits: u32,
 }
 
-impl Walk {
-    /// Counts the listing of a directory, which may start another walk.
-    pub(super) fn visit(&mut self, dir: Ino, parent: Ino, now: Instant) {
+#[derive(Clone, Copy, Default)]
+struct Entered {
+    subdirectories: usize,
+    /// When the process started to walk it.
+    walked_since: Option<Instant>,
+    /// When it was last considered for a recursive listing, and with how many pages.
+    tried: Option<(Instant, usize)>,
+}
+
+/// What to request for a walk that lacks a listing.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Ahead {
+    /// The first of these directories that fits in `pages` is listed recursively.
+    pub(super) trees: Vec<Ino>,
+    pub(super) pages: usize,
+    /// A directory on the path, and the number of those after it in its parent that are listed, too.
+    pub(super) siblings: Option<(Ino, usize)>,
+}
+
+impl History {
+    /// Counts the listing of the last directory of `path`. Returns the moment after which a request to the store must have
+    /// started to answer it. `None`: it is no part of a walk.
+    pub(super) fn visit(&mut self, path: &[Ino], walker: Walker, now: Instant) -> Option<Instant> {
+        let dir = *path.last()?;
+        let is_repeated = self.path.last() == Some(&dir);
+        if is_repeated {
+            self.repeats += 1;
+        } else {
+            self.lists_twice = std::mem::take(&mut self.repeats) == 1;
+        }
+        // `find` opens `..` to leave a deep directory.
+        let is_ascent = walker.is_traversing && !is_repeated && self.path.contains(&dir);
+        let has_returned = self.listed.contains(&dir) && self.repeats != 1 && !is_ascent;
+        let forgets = has_returned || self.listed.len() >= REMEMBERED;
+        if forgets {
+            self.listed.retain(|listed| path.contains(listed));
+        }
         let has_paused = self.last.is_some_and(|last| now - last > MAX_PAUSE);
-        let is_repeated = self.repeatable == Some(dir);
-        if has_paused || self.has_visited(dir) && !is_repeated {
-            *self = Walk::default();
+        if forgets || has_paused || walker.has_opened {
+            self.walk = Walk::default();
         }
         self.last = Some(now);
-        if self.repeatable == Some(dir) {
-            self.repeatable = None;
-            return;
+        self.path = path.to_vec();
+        self.listed.insert(dir);
+        self.enter(path, now);
+        if is_repeated && !self.lists_twice {
+            return None;
         }
-        self.lists_twice = self.repeatable.replace(dir).is_none() && !self.visited.is_empty();
-        if self.visited.len() >= REMEMBERED {
-            return;
-        }
-        if self.has_visited_parent(dir, parent) && !self.parents.insert(parent) {
-            self.branches += 1;
-        }
-        self.visited.insert(dir);
+        let starts = path.iter().filter_map(|it| self.entered(*it).walked_since);
+        let since = starts.min()?;
+        Some(now.checked_sub(MAX_AGE).unwrap_or(since).max(since))
     }
 
-    fn has_visited_parent(&self, dir: Ino, parent: Ino) -> bool {
-        parent != dir && self.has_visited(parent)
+    fn enter(&mut self, path: &[Ino], now: Instant) {
+        for (parent, child) in path.iter().zip(&path[1..]) {
+            if self.walk.entered.contains_key(child) {
+                continue;
+            }
+            self.walk.entered.insert(*child, Entered::default());
+            let entered = self.walk.entered.entry(*parent).or_default();
+            entered.subdirectories += 1;
+            if entered.subdirectories > 1 && self.listed.contains(parent) {
+                entered.walked_since.get_or_insert(now);
+            }
+        }
     }
 
-    pub(super) fn has_visited(&self, dir: Ino) -> bool {
-        self.visited.contains(&dir)
+    fn entered(&self, dir: Ino) -> Entered {
+        self.walk.entered.get(&dir).copied().unwrap_or_default()
+    }
+
+    /// Counts a wait for the last directory of `path`, which nobody has listed after `since`.
+    pub(super) fn wait(&mut self, path: &[Ino], since: Instant) -> Ahead {
+        let pages = (FIRST_PAGES << self.walk.waits.min(8)).min(MAX_PAGES);
+        self.walk.waits += 1;
+        let has_entered = |dir: &Ino, least: usize| {
+            let entered = self.entered(*dir);
+            entered.walked_since.is_some() && entered.subdirectories >= least
+        };
+        let is_untried = |dir: &Ino| {
+            let tried = self.entered(*dir).tried;
+            tried.is_none_or(|(at, tried_pages)| at < since || tried_pages < pages)
+        };
+        let trees = path.iter().copied();
+        let trees =
+            trees.filter(|it| path.last() == Some(it) || has_entered(it, ENTERED_BEFORE_TREE));
+        let siblings = path
+            .iter()
+            .zip(&path[1..])
+            .rfind(|(parent, _)| has_entered(parent, ENTERED_BEFORE_SIBLINGS))
+            .map(|(parent, child)| {
+                let count = self.entered(*parent).subdirectories;
+                (*child, count.min(MAX_SIBLINGS))
+            });
+        Ahead {
+            trees: trees.filter(is_untried).collect(),
+            pages,
+            siblings,
+        }
+    }
+
+    /// Records that a directory was listed recursively, or has more than `pages`.
+    pub(super) fn tried(&mut self, dir: Ino, pages: usize, at: Instant) {
+        self.walk.entered.entry(dir).or_default().tried = Some((at, pages));
     }
 
     /// The time that the store takes is no pause of the process.
     pub(super) fn answered(&mut self, now: Instant) {
         self.last = Some(now);
-    }
-
-    /// Whether the directory that was just visited needs no request.
-    pub(super) fn take_listing(&mut self, dir: Ino) -> bool {
-        if self.lists_twice && self.repeatable == Some(dir) {
-            self.listed.contains(&dir)
-        } else {
-            self.listed.remove(&dir)
-        }
-    }
-
-    /// The key after which the next page below `top` starts, if one should be requested now.
-    pub(super) fn next_page(&mut self, top: Ino) -> Option<Bytes> {
-        if self.branches < BRANCHES || self.listed.len() >= 2 * REMEMBERED {
-            return None;
-        }
-        self.cursor.take_if(|cursor| cursor.top != top);
-        let cursor = self.cursor.get_or_insert(Cursor {
-            top,
-            after: Some(Bytes::new()),
-            useless: 0,
-            pause: 0,
-        });
-        if cursor.pause > 0 {
-            cursor.pause -= 1;
-            return None;
-        }
-        cursor.after.clone()
-    }
-
-    /// That page has all of these directories, and ends with `last`; `None`: there is no further one.
-    pub(super) fn add_page(&mut self, directories: Vec<Ino>, last: Option<Bytes>) {
-        let Some(cursor) = &mut self.cursor else {
-            return;
-        };
-        cursor.after = last;
-        if directories.len() < USEFUL {
-            cursor.useless += 1;
-            cursor.pause = 1 << cursor.useless.min(16);
-        } else {
-            cursor.useless = 0;
-        }
-        self.listed.extend(directories);
     }
 }
 
@@ -128,70 +166,81 @@ impl Walk {
 mod tests {
     use super::*;
 
-    const TOP: Ino = Ino(10);
+    const STEP: Duration = Duration::from_millis(100);
 
-    /// Has visited the top and three of its subdirectories, and has a page with five.
-    fn with_page(now: Instant) -> Walk {
-        let mut walk = Walk::default();
-        walk.visit(TOP, Ino::ROOT, now);
-        for dir in 11..=13 {
-            assert_eq!(walk.next_page(TOP), None, "before {dir}");
-            walk.visit(Ino(dir), TOP, now);
-        }
-        assert_eq!(walk.next_page(TOP), Some(Bytes::new()));
-        walk.add_page((11..=15).map(Ino).collect(), None);
-        walk
+    /// Each digit is a level: directory 123 lies in 12, and that in 1.
+    fn path(dir: &str) -> Vec<Ino> {
+        let levels = (1..=dir.len()).map(|length| dir[..length].parse().unwrap());
+        levels.map(Ino).collect()
     }
 
-    fn is_served(walk: &mut Walk, dir: u64, now: Instant) -> bool {
-        walk.visit(Ino(dir), TOP, now);
-        walk.take_listing(Ino(dir))
+    /// Lists a directory at each step; `^` traverses, `+` follows an open, and `.` only lets time pass. Returns for each listing
+    /// by how many steps its answer may precede it.
+    fn ages(history: &mut History, start: Instant, program: &str) -> String {
+        let mut ages = Vec::new();
+        for (word, step) in program.split(' ').zip(0..).filter(|(word, _)| *word != ".") {
+            let walker = Walker {
+                process: 1,
+                has_opened: word.starts_with('+'),
+                is_traversing: word.starts_with('^'),
+            };
+            let now = start + STEP * step;
+            let since = history.visit(&path(word.trim_matches(['+', '^'])), walker, now);
+            let age = now - since.unwrap_or(now);
+            ages.push(age.div_duration_f32(STEP).round().to_string());
+        }
+        ages.join(" ")
     }
 
     #[test]
-    fn a_path_to_one_partition_is_no_walk() {
-        let mut walk = Walk::default();
-        for dir in 10..20 {
-            walk.visit(Ino(dir), Ino(dir - 1), Instant::now());
+    fn only_a_walk_gets_answers_from_before_its_call() {
+        for (what, program, expected) in [
+            ("a path to one partition", "1 11 111 1111", "0 0 0 0"),
+            ("a walk", "1 11 12 121 13", "0 0 0 1 2"),
+            ("a parent that was not listed", "11 12 13 14", "0 0 0 0"),
+            ("a level that was not listed", "1 111 121 131", "0 0 0 1"),
+            ("two globs", "1 11 111 112 113 12 121", "0 0 0 0 1 0 1"),
+            ("a return to the top", "1 11 12 13 1 14", "0 0 0 1 0 0"),
+            ("a return to a sibling", "1 11 12 13 11 14", "0 0 0 1 0 0"),
+            ("an ascent", "1 11 12 121 ^12 ^1 13", "0 0 0 1 2 3 4"),
+            ("an open", "1 11 12 13 +14 15 16", "0 0 0 1 0 0 1"),
+            ("a pause", "1 11 12 . . . . . . . . . . 13", "0 0 0 0"),
+            ("a poll", "1 11 12 13 13 13", "0 0 0 1 0 0"),
+            ("a glob", "1 1 11 11 12 12 13 13 13", "0 0 0 0 0 1 2 3 0"),
+        ] {
+            let found = ages(&mut History::default(), Instant::now(), program);
+            assert_eq!(found, expected, "{what}");
         }
-        assert_eq!(walk.next_page(TOP), None);
     }
 
     #[test]
-    fn a_page_serves_a_directory_twice_only_for_a_glob() {
-        let now = Instant::now();
-        let served = |dirs: &[u64]| {
-            let mut walk = with_page(now);
-            dirs.iter()
-                .map(|dir| is_served(&mut walk, *dir, now))
-                .collect::<Vec<_>>()
+    fn no_answer_is_older_than_five_seconds() {
+        let program = ["1", "11", "12", "13", "14"].map(str::to_owned);
+        let below = (21..=29).map(|name| format!("1{name} . . . . . . . ."));
+        let program: Vec<_> = program.into_iter().chain(below).collect();
+        let found = ages(&mut History::default(), Instant::now(), &program.join(" "));
+        assert!(found.ends_with(" 39 48 50 50 50"), "{found}");
+    }
+
+    #[test]
+    fn a_walk_earns_larger_listings() {
+        let start = Instant::now();
+        let after = |program: &str| {
+            let mut history = History::default();
+            ages(&mut history, start, program);
+            history
         };
-        assert_eq!(served(&[14, 15, 15]), [true, true, false]);
-        assert_eq!(served(&[14, 15, 14]), [true, true, false]);
-        assert_eq!(
-            served(&[14, 14, 15, 15, 15]),
-            [true, false, true, true, false]
-        );
-    }
-
-    #[test]
-    fn a_pause_or_a_return_to_the_top_ends_the_walk() {
-        let now = Instant::now();
-        assert!(!is_served(&mut with_page(now), 14, now + 2 * MAX_PAUSE));
-        let mut walk = with_page(now);
-        walk.visit(TOP, Ino::ROOT, now);
-        assert!(!is_served(&mut walk, 14, now));
-    }
-
-    #[test]
-    fn useless_pages_become_rare() {
-        let mut walk = with_page(Instant::now());
-        walk.add_page(Vec::new(), Some("key".into()));
-        let pages = (0..1_000).filter(|_| {
-            let next = walk.next_page(TOP);
-            next.map(|after| walk.add_page(Vec::new(), Some(after)))
-                .is_some()
-        });
-        assert_eq!(pages.count(), 8);
+        assert_eq!(after("1 11 12").wait(&path("12"), start).trees, [Ino(12)]);
+        let mut history = after("1 11 12 13");
+        for pages in [4, 8, 16, 32] {
+            let ahead = history.wait(&path("13"), start);
+            assert_eq!((ahead.trees, ahead.pages), (vec![Ino(1), Ino(13)], pages));
+            history.tried(Ino(1), pages, start);
+        }
+        let ahead = history.wait(&path("13"), start);
+        assert_eq!((ahead.trees, ahead.siblings), (vec![Ino(13)], None));
+        let mut history = after("1 11 12 13 14 15 16 17 18");
+        let ahead = history.wait(&path("18"), start);
+        assert_eq!(ahead.siblings, Some((Ino(18), 8)));
     }
 }

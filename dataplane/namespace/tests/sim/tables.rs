@@ -12,7 +12,7 @@ use crate::{
 };
 use forebay_namespace::{error::Result as CallResult, keys::list::list};
 use forebay_proto::v1::{FindKeyRequest, ListKeysRequest};
-use forebay_types::{Code, Ino, Name, SyncPolicy};
+use forebay_types::{Code, Ino, Name, SyncPolicy, strict::Walker};
 use futures::{TryFutureExt as _, future::try_join_all};
 use std::{
     cell::{Cell, RefCell},
@@ -95,7 +95,16 @@ impl Cluster {
             return Ok(Vec::new());
         };
         self.call(async |term| {
-            term.context.namespace.open_dir_strictly(dir, 1).await?;
+            term.context
+                .namespace
+                .open_dir_strictly(
+                    dir,
+                    Walker {
+                        process: 1,
+                        ..Walker::default()
+                    },
+                )
+                .await?;
             let entries = term.context.namespace.meta().read_dir(dir, None, 100)?;
             let keys = entries.iter().map(|(name, _)| format!("{prefix}{name}"));
             Ok(keys.collect())

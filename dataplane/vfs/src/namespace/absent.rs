@@ -26,7 +26,7 @@ impl Absent {
     /// `None`: there are too many names, they cannot be read, or only the store may say what is absent.
     pub(super) fn beside(listing: &Listing) -> Option<Absent> {
         let hasher = RandomState::new();
-        if listing.names.len() >= MAX_NAMES || listing.scope != Scope::Nothing {
+        if listing.names.len() >= MAX_NAMES || listing.scope >= Scope::Absences {
             return None;
         }
         let possible = listing

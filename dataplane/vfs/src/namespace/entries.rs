@@ -1,9 +1,9 @@
 //! Directories of any size, in batches: memory holds one of them.
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use forebay_client::{Master, Result};
 use forebay_proto::v1::{DirEntry, ReadDirRequest, ReadDirResponse};
-use forebay_types::{Attr, Ino, Name};
+use forebay_types::{Attr, Name};
 use tokio::sync::Mutex;
 use tonic::Streaming;
 
@@ -11,18 +11,16 @@ use tonic::Streaming;
 /// last name.
 pub struct Entries {
     master: Master,
-    dir: Ino,
-    /// The last name received.
-    after: Bytes,
+    /// The request for the names that are left.
+    request: ReadDirRequest,
     stream: Mutex<Option<Streaming<ReadDirResponse>>>,
 }
 
 impl Entries {
-    pub(super) fn new(master: Master, dir: Ino) -> Entries {
+    pub(super) fn new(master: Master, request: ReadDirRequest) -> Entries {
         Entries {
             master,
-            dir,
-            after: Bytes::new(),
+            request,
             stream: Mutex::new(None),
         }
     }
@@ -34,11 +32,7 @@ impl Entries {
             let mut stream = if let Some(stream) = open.take() {
                 stream
             } else {
-                let request = ReadDirRequest {
-                    ino: self.dir.0,
-                    after: self.after.clone(),
-                    ..ReadDirRequest::default()
-                };
+                let request = self.request.clone();
                 self.master.metadata().read_dir(request).await?.into_inner()
             };
             let batch = stream.message().await?;
@@ -49,7 +43,8 @@ impl Entries {
             return Ok(None);
         };
         if let Some(last) = batch.entries.last() {
-            self.after = last.name.clone();
+            self.request.after = last.name.clone();
+            self.request.strictly = false;
         }
         let mut entries = Vec::with_capacity(batch.entries.len());
         add_entries(&mut entries, batch.entries);

@@ -8,7 +8,7 @@ use super::{
 };
 use forebay_client::{Error, Result, Voter};
 use forebay_proto::v1::{ReadDirRequest, ReadDirResponse};
-use forebay_types::{Code, FileRef, Ino, MountId, Name, Tag};
+use forebay_types::{Code, FileRef, Ino, MountId, Name, Tag, strict::Walker};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -157,7 +157,7 @@ impl View {
         self: Arc<Self>,
         dir: Ino,
         mark: u64,
-        walker: Option<u64>,
+        walker: Option<Walker>,
     ) -> Result<Fetched> {
         let renewed = self.renew(dir, false, mark).await?;
         if let Some(renewed) = renewed.filter(|it| walker.is_none() || !it.value.is_strict()) {
@@ -225,15 +225,11 @@ impl View {
         Ok((!renewed.valid.is_zero()).then(|| renewed.since(asked)))
     }
 
-    /// Has the leader list a strict directory in the store. The `Watch` stream reports what has changed.
-    pub(super) async fn revalidate(&self, dir: Ino, walker: u64) -> Result<()> {
-        let request = ReadDirRequest {
-            ino: dir.0,
-            strictly: true,
-            walker,
-            ..ReadDirRequest::default()
-        };
-        self.head(request).await.map(drop)
+    /// Has the leader list a strict directory in the store. Returns whether the `Watch` stream has already reported all that has
+    /// changed.
+    pub(super) async fn revalidate(&self, dir: Ino, walker: Walker) -> Result<bool> {
+        let head = self.head(ReadDirRequest::strict(dir, walker)).await?;
+        Ok(head.is_some_and(|head| (1..=self.progress.reported()).contains(&head.index)))
     }
 
     /// The leader's first message of a listing, with one entry at most.
@@ -256,16 +252,16 @@ impl View {
 
     /// The listing of a directory. With a limit it is prefetched: up to that many entries, and only if the master can
     /// answer without many requests to the under store.
-    async fn collect(&self, dir: Ino, limit: Option<u64>, walker: Option<u64>) -> Result<Parts> {
+    async fn collect(&self, dir: Ino, limit: Option<u64>, walker: Option<Walker>) -> Result<Parts> {
         let request = &ReadDirRequest {
             ino: dir.0,
             limit: limit.unwrap_or(0),
             ahead: limit.is_some(),
             is_in_use: limit.is_some(),
             with_tags: true,
-            strictly: walker.is_some(),
-            walker: walker.unwrap_or(0),
-            ..ReadDirRequest::default()
+            ..walker.map_or_else(ReadDirRequest::default, |it| {
+                ReadDirRequest::strict(dir, it)
+            })
         };
         let ask = |master: Voter| async move {
             let (mut stream, mut parts) = (master.read_dir(request.clone()).await?, self.parts());

@@ -40,7 +40,7 @@ use forebay_proto::{
     attr::xattrs_from_wire,
     v1::{self, following_request::Scope},
 };
-use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Name, Tag, Xattrs};
+use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Name, Tag, Xattrs, strict::Walker};
 use std::{
     future::pending,
     hash::RandomState,
@@ -366,9 +366,14 @@ impl Namespace {
         view.known_or(known, ask).await
     }
 
-    /// A directory of any size, in batches. They are not cached.
+    /// A directory of any size, in batches. They are not cached, and a strict directory is listed in the store.
     pub fn entries(&self, dir: Ino) -> Entries {
-        Entries::new(self.view.master.clone(), dir)
+        let walker = Walker {
+            process: std::process::id().into(),
+            ..Walker::default()
+        };
+        let request = v1::ReadDirRequest::strict(dir, self.in_cluster(walker));
+        Entries::new(self.view.master.clone(), request)
     }
 
     /// How long a listing that was handed out may still be kept; zero once anything in it changed.

@@ -4,7 +4,10 @@
 
 use super::{Leased, Listing, Namespace, cache::Trust};
 use forebay_client::Result;
-use forebay_types::{Attr, FileRef, Ino, Name};
+use forebay_types::{
+    Attr, FileRef, Ino, Name,
+    strict::{Walker, is_array_marker},
+};
 use std::{
     hash::BuildHasher as _,
     sync::{
@@ -43,15 +46,23 @@ impl Namespace {
                 .fetch_lookup(parent, name.clone(), mark, true);
             Ok(answer.await?.found)
         };
+        let ask = || async {
+            let found = ask().await?;
+            if found.value.is_some() && is_array_marker(name.as_bytes()) {
+                // The leader may have found its chunks to be replaced.
+                self.catch_up().await?;
+            }
+            Ok(found)
+        };
         self.view.known_or(known, ask).await
     }
 
     /// As [`Namespace::read_dir`], but a strict directory is listed in the store, and all changes that were found have then been
-    /// sent to the receivers of [`Namespace::invalidations`]. `walk` gives a number for the caller's walk; 0: unknown.
+    /// sent to the receivers of [`Namespace::invalidations`].
     pub async fn read_dir_strictly(
         &self,
         dir: Ino,
-        walk: impl Fn() -> u64,
+        walker: impl Fn() -> Walker,
     ) -> Result<Leased<Arc<Listing>>> {
         let view = &self.view;
         let known = |trust| {
@@ -59,10 +70,7 @@ impl Namespace {
             (matches!(trust, Trust::Known) || !listing.value.is_strict()).then_some(listing)
         };
         let ask = || async {
-            let walker = match walk() {
-                0 => 0,
-                walk => self.questions.walkers.hash_one(walk),
-            };
+            let walker = self.in_cluster(walker());
             let held = view.cache.listing(dir, Trust::Known);
             if !held.is_some_and(|listing| listing.value.is_strict()) {
                 let mark = view.cache.mark();
@@ -79,11 +87,20 @@ impl Namespace {
                     return self.catch_up().await.map(|()| listing);
                 }
             }
-            view.revalidate(dir, walker).await?;
-            self.catch_up().await?;
+            if !view.revalidate(dir, walker).await? {
+                self.catch_up().await?;
+            }
             self.read_dir(dir).await
         };
         view.known_or(known, ask).await
+    }
+
+    /// Gives a process of this node a number that no other node has.
+    pub(super) fn in_cluster(&self, mut walker: Walker) -> Walker {
+        if walker.process != 0 {
+            walker.process = self.questions.walkers.hash_one(walker.process);
+        }
+        walker
     }
 
     /// What a path leads to according to the leases in the cache; `None` unless they show that it exists.

@@ -8,7 +8,9 @@ use crate::{
 use bytes::Bytes;
 use forebay_client::{Error, Result, session::Author};
 use forebay_proto::v1::Seen;
-use forebay_types::{Access, Attr, Code, FileKind, Ino, MountId, Name, Op, SCRATCH_PREFIX};
+use forebay_types::{
+    Access, Attr, Code, FileKind, Ino, MountId, Name, Op, SCRATCH_PREFIX, strict::Walker,
+};
 use futures::{StreamExt as _, TryFutureExt as _, stream};
 use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -125,15 +127,14 @@ impl Volume {
             .await
     }
 
-    /// The same for a program that acts on the listing. A table directory is listed in the store. `walk` gives a number for
-    /// the program's walk, or 0, so that the masters can list ahead of it.
+    /// The same for a program that acts on the listing. A strict directory is listed in the store.
     pub async fn read_dir_strictly(
         &self,
         dir: Ino,
         number: impl Fn(DraftId) -> Ino,
-        walk: impl Fn() -> u64,
+        walker: impl Fn() -> Walker,
     ) -> Result<Arc<Listing>> {
-        let published = self.namespace().read_dir_strictly(dir, walk);
+        let published = self.namespace().read_dir_strictly(dir, walker);
         let published = published.map_err(|error| self.vfs().vanished(dir, error));
         self.with_drafts(dir, number, published).await
     }

@@ -20,24 +20,37 @@ use crate::{
     metrics::Op,
 };
 use forebay_client::Error;
-use forebay_types::Attr;
+use forebay_types::{Attr, strict::Walker};
 use forebay_vfs::Listing;
-use std::time::Duration;
+use rustix::fs::OFlags;
+use std::{sync::LazyLock, time::Duration};
 
 /// A `fuse_ioctl_out` with the result 0.
 const IOCTL_DONE: [u64; 2] = [0; 2];
 
 impl Adapter {
-    pub(super) fn opendir(&self, request: Request, reply: Reply) {
+    pub(super) fn opendir(&self, request: Request, flags: OFlags, reply: Reply) {
         let fs = self.fs.clone();
         let invalidations = self.invalidations.clone();
         let walks = self.walks.clone();
         self.serve(Op::OpenDir, request, async move {
-            match fs
-                .opendir(request.ino, || walks.of(process_of(request.thread)))
-                .await
+            // The `opendir` of C libraries sets this flag.
+            if !flags.contains(OFlags::NONBLOCK)
+                && let Some(handle) = fs.directories.open_unread(request.ino)
             {
+                return reply.value(&OpenOut::new(handle, 0));
+            }
+            let process = LazyLock::new(|| process_of(request.thread));
+            let walker = || Walker {
+                process: u64::from(*process),
+                has_opened: walks.take_opened(*process),
+                is_traversing: flags.contains(OFlags::NOFOLLOW),
+            };
+            match fs.opendir(request.ino, walker).await {
                 Ok(dir) => {
+                    if dir.is_of_table {
+                        walks.listed(*process);
+                    }
                     // The kernel holds no lock on a directory while it opens that.
                     if dir.is_strict {
                         invalidations.flush(None).await;
@@ -116,6 +129,7 @@ impl Adapter {
 
     pub(super) fn fsyncdir(&self, request: Request, reply: Reply) {
         let fs = self.fs.clone();
+        fs.directories.note_unread(request.ino);
         self.serve(Op::Flush, request, async move {
             answer(&fs, Op::Flush, fs.sync_directory(request.ino).await, reply);
         });
@@ -131,6 +145,9 @@ impl Adapter {
 
     pub(super) fn ioctl(&self, request: Request, ioctl: IoctlIn, argument: &[u8], reply: Reply) {
         let paths = paths_in(argument);
+        if matches!(ioctl.cmd, AHEAD | HOMES) {
+            self.fs.directories.note_unread(request.ino);
+        }
         match ioctl.cmd {
             _ if ioctl.flags & IOCTL_DIR == 0 => reply.error(libc::ENOTTY),
             AHEAD => self.ahead(request, paths, reply),

@@ -174,7 +174,7 @@ impl Adapter {
     }
 
     pub(super) fn open(&self, request: Request, flags: OFlags, clears_set_ids: bool, reply: Reply) {
-        self.walks.end(|| process_of(request.thread));
+        self.walks.opened(|| process_of(request.thread));
         let (fs, device, node) = (self.fs.clone(), self.device.clone(), request.ino);
         let writer = flags
             .intersects(OFlags::ACCMODE)
@@ -233,7 +233,13 @@ impl Adapter {
             self.no_flush(),
             self.past_page_cache(flags),
         );
+        let marker = self.array_markers.get(&request.ino);
+        let invalidations = marker.map(|()| self.invalidations.clone());
         self.serve(Op::Open, request, async move {
+            // The kernel must forget the replaced chunks of an array. During the lookup, it had locked their directory.
+            if let Some(invalidations) = invalidations {
+                Box::pin(invalidations.flush(None)).await;
+            }
             answer_reader(&fs, request.ino, request.thread, &device, how, reply).await;
         });
     }

@@ -24,7 +24,9 @@ use super::{
     },
 };
 use crate::{fs::Fs, metrics::Op, mounter::Mounter};
+use forebay_types::Ino;
 use killed::killed;
+use quick_cache::sync::Cache;
 use std::{
     future::Future,
     path::PathBuf,
@@ -45,7 +47,9 @@ pub(crate) struct Adapter {
     pub(crate) mounter: Mounter,
     pub(crate) mount_point: PathBuf,
     pub(crate) invalidations: Invalidations,
-    pub(crate) walks: Arc<super::walks::Walks>,
+    pub(crate) walks: Arc<super::walks::TableWalks>,
+    /// The nodes that were looked up as the markers of arrays.
+    pub(crate) array_markers: Arc<Cache<Ino, ()>>,
     /// What the kernel supports, by its first message.
     pub(crate) capabilities: u64,
     pub(crate) runtime: Handle,
@@ -133,7 +137,7 @@ impl Adapter {
             Operation::Release(release) => self.release(request, release, reply),
             Operation::TestLock(lock) => self.test_lock(request, lock, reply),
             Operation::Lock { lock, waits } => self.lock(request, lock, waits, reply),
-            Operation::OpenDir => self.opendir(request, reply),
+            Operation::OpenDir(flags) => self.opendir(request, flags, reply),
             Operation::ReadDir(read) => self.readdir(request, read, reply),
             Operation::ReadDirPlus(read) => self.readdirplus(request, read, reply),
             Operation::FsyncDir => self.fsyncdir(request, reply),

@@ -18,7 +18,7 @@ use crate::{
     },
     metrics::Op,
 };
-use forebay_types::{Attr, Code, FileKind, Ino, Special};
+use forebay_types::{Attr, Code, FileKind, Ino, Special, strict::is_array_marker};
 use forebay_vfs::Leased;
 use rustix::fs::RenameFlags;
 use std::time::Duration;
@@ -49,6 +49,7 @@ impl Adapter {
         let (fs, parent) = (self.fs.clone(), request.ino);
         // Without it, a change could only be reported by making the kernel drop the name, even of a working directory.
         let can_expire = self.capabilities & capability::HAS_EXPIRE_ONLY != 0;
+        let markers = is_array_marker(&name).then(|| self.array_markers.clone());
         self.serve(Op::Lookup, request, async move {
             let Leased { value, valid } = match fs.lookup_for(request.thread, (parent, &name)).await
             {
@@ -70,6 +71,9 @@ impl Adapter {
                     ));
                 }
                 Some(Found { attr, .. }) => {
+                    if let Some(markers) = markers {
+                        markers.insert(attr.ino, ());
+                    }
                     let lease = match (fs.is_writable(), can_expire) {
                         (false, _) => valid,
                         (true, true) => fs.lease_name((parent, &name), attr.ino, valid),

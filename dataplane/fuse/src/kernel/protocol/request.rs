@@ -83,7 +83,7 @@ pub(crate) enum Operation {
         lock: LockIn,
         waits: bool,
     },
-    OpenDir,
+    OpenDir(OFlags),
     ReadDir(IoIn),
     ReadDirPlus(IoIn),
     FsyncDir,
@@ -187,7 +187,7 @@ impl Arguments<'_> {
             23 => Operation::ListXattr { size: self.take()? },
             24 => Operation::RemoveXattr(self.name()?),
             25 => Operation::Flush(self.take()?),
-            27 => Operation::OpenDir,
+            27 => Operation::OpenDir(OFlags::from_bits_retain(self.take()?)),
             28 => Operation::ReadDir(self.take()?),
             29 => Operation::ReleaseDir {
                 handle: self.take()?,

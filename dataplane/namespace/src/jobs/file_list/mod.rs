@@ -10,7 +10,7 @@ use crate::{
     tree::Namespace,
 };
 use bytes::Bytes;
-use forebay_types::{Attr, Code, FileKind, FileRef, Ino, Name, SyncPolicy, path_list::PathList};
+use forebay_types::{Attr, Code, FileKind, FileRef, Ino, Name, path_list::PathList};
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use roots::Roots;
 use std::{
@@ -53,14 +53,14 @@ fn path_of(directories: &[Name], name: &[u8]) -> Vec<u8> {
 }
 
 impl FileList {
-    /// The present version of the list at an absolute path. The store is asked, unless its mount has chosen fewer requests.
+    /// The present version of the list at an absolute path. The store is asked, unless its mount has `sync=never`.
     pub async fn find(namespace: &Namespace, path: &[u8]) -> Result<FileRef> {
         let mut names = crate::paths::segments(path)?;
         let name = names.pop();
         let found = async {
             let dir = descend(namespace, Ino::ROOT, &names).await?;
             let name = name.ok_or_else(|| Error::new(Code::IsDirectory, "it is a directory"))?;
-            if follows_store(namespace, dir)? {
+            if namespace.sync().follows_store(dir)? {
                 namespace.sync().compare_name(dir, &name).await?;
             }
             let attr = namespace.lookup(dir, &name).await?.0;
@@ -250,7 +250,7 @@ async fn revalidate(namespace: &Namespace, dir: Ino, names: &[Name], ask: Ask) -
         for name in names {
             look_up(namespace, dir, name).await?;
         }
-    } else if ask == Ask::Directory && follows_store(namespace, dir)? {
+    } else if ask == Ask::Directory && namespace.sync().follows_store(dir)? {
         namespace.sync().compare_directory(dir).await?;
     } else if ask == Ask::Directory {
         namespace.sync().directory(dir).await?;
@@ -258,18 +258,9 @@ async fn revalidate(namespace: &Namespace, dir: Ino, names: &[Name], ask: Ask) -
     Ok(())
 }
 
-/// Whether the store of a directory is asked at once. A mount with a `sync` of its own has chosen otherwise.
-fn follows_store(namespace: &Namespace, dir: Ino) -> Result<bool> {
-    let mount = namespace
-        .meta()
-        .dir_state(dir)?
-        .and_then(|state| state.mount);
-    Ok(namespace.mounts().policy(mount) == Some(SyncPolicy::Auto))
-}
-
 /// The store is asked for a name that the tree lacks.
 async fn look_up(namespace: &Namespace, dir: Ino, name: &Name) -> Result<Option<Attr>> {
-    if namespace.meta().lookup(dir, name)?.is_none() && follows_store(namespace, dir)? {
+    if namespace.meta().lookup(dir, name)?.is_none() && namespace.sync().follows_store(dir)? {
         namespace.sync().compare_name(dir, name).await?;
         return Ok(namespace.meta().lookup(dir, name)?);
     }

@@ -236,7 +236,8 @@ impl Comparer {
             .err()
             .filter(|error| error.code.is_transient())
         {
-            self.sync.begin_outage(self.mount, error);
+            self.sync
+                .begin_outage(self.mount, error, error.code != Code::Timeout);
         }
         found
     }

@@ -15,6 +15,7 @@ use crate::{
         existing::existing_in_page,
         naming::name_page,
         trees::Tree,
+        walkers::MAX_PAGES,
     },
 };
 use bytes::Bytes;
@@ -36,6 +37,8 @@ pub(crate) enum Request {
     Page(PageQuery),
     /// The object with this key.
     Object(Bytes),
+    /// All objects below this prefix, unless they take more than [`MAX_PAGES`].
+    Tree(Bytes),
 }
 
 /// What a [`Request`] has settled.
@@ -45,8 +48,6 @@ pub(crate) struct Compared {
     pub(crate) last: Option<Bytes>,
     /// The directories that agree with the store up to that key, once the doubts are cleared.
     pub(crate) covered: HashSet<Ino>,
-    /// Those of them that lie in the range altogether.
-    pub(crate) whole: Vec<Ino>,
     /// Inodes that must be compared one by one, parents first.
     pub(crate) doubts: Vec<Ino>,
     /// The keys that are no paths.
@@ -252,7 +253,9 @@ impl Listings {
     ) -> Result<Option<Compared>> {
         let (moment, state) = self.context.begin_in(top)?;
         let meta = &self.context.meta;
-        let (Request::Page(PageQuery { prefix, .. }) | Request::Object(prefix)) = request;
+        let (Request::Page(PageQuery { prefix, .. })
+        | Request::Object(prefix)
+        | Request::Tree(prefix)) = request;
         // While the store follows a rename, keys are no paths.
         let is_renaming = |mount: &MountId| meta.renames().iter().any(|(_, it)| it.mount == *mount);
         let Some(mount) = state
@@ -266,6 +269,16 @@ impl Listings {
         let store = self.context.mounts.store(mount)?;
         let (depth, range) = match request {
             Request::Page(query) => (query.depth, store.page(query).await?),
+            Request::Tree(_) => {
+                let range = store
+                    .tree(prefix, MAX_PAGES)
+                    .await?
+                    .map(|objects| KeyRange {
+                        objects,
+                        ..KeyRange::default()
+                    });
+                (Depth::Recursive, range)
+            }
             Request::Object(key) => {
                 let range = KeyRange {
                     last: Some(key.clone()),
@@ -326,9 +339,6 @@ impl Listings {
             if let Some(doubts) = progress.while_waiting_for(applied).await? {
                 let compared = &mut *compared.lock();
                 compared.covered.insert(dir);
-                compared
-                    .whole
-                    .extend(span.is_whole(&part.prefix).then_some(dir));
                 compared.doubts.extend(doubts);
             }
             Ok(true)

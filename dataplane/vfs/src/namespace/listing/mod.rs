@@ -126,6 +126,11 @@ impl Listing {
 
     /// Whether each program that lists the directory has the store listed.
     pub fn is_strict(&self) -> bool {
+        self.scope >= Scope::Listings
+    }
+
+    /// Whether the directory belongs to a table, or counts as if it did.
+    pub fn is_of_table(&self) -> bool {
         self.scope == Scope::Everything
     }
 

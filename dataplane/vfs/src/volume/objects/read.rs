@@ -8,7 +8,10 @@ use forebay_client::{
 use forebay_proto::v1::{
     FindKeyRequest, HostsResponse, KeyCondition, ListKeysRequest, ListKeysResponse,
 };
-use forebay_types::{Attr, Code, FileId, FileKind, FileRef, Ino, KeyForm, strict::is_marker};
+use forebay_types::{
+    Attr, Code, FileId, FileKind, FileRef, Ino, KeyForm,
+    strict::{is_array_marker, is_marker},
+};
 use futures::{StreamExt as _, stream};
 use std::sync::Arc;
 
@@ -85,6 +88,10 @@ impl Objects {
                 Ok(cached
                     .filter(|it| it.attr.ino >= found.attr.ino)
                     .or(Some(found)))
+            }
+            Some(Ok((Some(found), _))) if is_array_marker(name.as_bytes()) => {
+                // The leader may have found its chunks to be replaced.
+                self.catch_up().await.map(|()| Some(found))
             }
             Some(Ok((found, _))) => Ok(found),
             Some(Err(error)) => Err(error),

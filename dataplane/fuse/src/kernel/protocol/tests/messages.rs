@@ -73,7 +73,7 @@ fn requests_of_the_kernel_are_parsed() {
             => Lock { lock: LockIn { owner: 1, .. }, waits: false },
         0 SETLKW "(struct fuse_lk_in){.owner = 1}"
             => Lock { lock: LockIn { owner: 1, .. }, waits: true },
-        0 OPENDIR => OpenDir,
+        0 OPENDIR "(struct fuse_open_in){.flags = 1}" => OpenDir(flags) if flags.bits() == 1,
         0 READDIR "(struct fuse_read_in){.size = 1}" => ReadDir(IoIn { size: 1, .. }),
         0 READDIRPLUS "(struct fuse_read_in){.size = 1}" => ReadDirPlus(IoIn { size: 1, .. }),
         0 FSYNCDIR => FsyncDir,
