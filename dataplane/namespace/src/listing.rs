@@ -47,10 +47,6 @@ impl Namespace {
 
     /// The answers that programs in mounts must not get from a cached listing of a directory.
     pub fn scope(&self, dir: Ino) -> Result<Scope> {
-        // Only a strict listing is refused.
-        if self.sync().require_listable(dir).is_err() {
-            return Ok(Scope::Everything);
-        }
         self.sync().scope(dir, Asker::Mount)
     }
 

@@ -12,6 +12,7 @@ pub mod content;
 pub mod credential;
 pub mod duration;
 pub mod error;
+pub mod escape;
 pub mod file;
 mod globs;
 pub mod id;

@@ -6,7 +6,7 @@ use crate::{
     under_store::{Depth, Object, UnderStore},
     writer::{CopySource, Leftovers, Precondition, StoreWriter, writer_of},
 };
-use forebay_types::{Code, Fingerprint};
+use forebay_types::{Code, Fingerprint, escape::MARK};
 use futures::{StreamExt as _, TryStreamExt as _, future::BoxFuture, stream};
 use std::{
     cmp::Reverse,
@@ -68,7 +68,11 @@ pub async fn rename_directory(
     }
     // The marker of the directory itself. Those below are copied as any object.
     objects.retain(|object| object.key != from);
-    writer.create_directory(to).await?;
+    // An object with content may be in its place.
+    let content = [from, MARK.as_bytes()].concat();
+    if objects.iter().all(|object| object.key != content) {
+        writer.create_directory(to).await?;
+    }
     let copies = match copy_all(store, &objects, from.len(), to, delete).await {
         Ok(copies) => copies,
         Err(error) => {

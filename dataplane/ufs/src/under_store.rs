@@ -8,7 +8,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_types::{Access, Code, Fingerprint, Side};
+use forebay_types::{Access, Code, Fingerprint, Side, escape::is_escaped};
 use futures::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
 use std::{any::Any, collections::BTreeMap, ops::Range, sync::Arc};
 
@@ -89,6 +89,9 @@ pub struct KeyRange {
     pub objects: Vec<Object>,
     /// With [`Depth::Directory`], the subdirectories. They end in `/`.
     pub prefixes: Vec<Bytes>,
+    /// What a gateway lists under its own key: keys of [`KeyForm::Odd`](forebay_types::KeyForm::Odd), and files that may have the
+    /// name of a directory.
+    pub odd: ListPage,
 }
 
 impl KeyRange {
@@ -130,6 +133,10 @@ impl KeyRange {
 
     /// Whether all keys that start with `prefix` lie in the range.
     pub fn covers(&self, prefix: &[u8]) -> bool {
+        if is_escaped(prefix) {
+            // The ends of the range are keys, and it is none.
+            return self.after.is_empty() && self.last.is_none();
+        }
         let is_before = |last: &Bytes| *prefix < **last && !last.starts_with(prefix);
         (self.after.is_empty() || *prefix > *self.after) && self.last.as_ref().is_none_or(is_before)
     }
@@ -153,7 +160,7 @@ pub struct Body {
     pub bytes: BoxStream<'static, Result<Bytes>>,
 }
 
-/// An under store. Keys are relative to the URI of its mount.
+/// An under store. Keys are relative to the URI of its mount. A bucket [escapes](forebay_types::escape) those that are no paths.
 ///
 /// Callers delete names that the store does not have. So absence must be proven: a listing that ends
 /// without an error is complete, and [`forebay_types::Code::NotFound`] means that the store works and

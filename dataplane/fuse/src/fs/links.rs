@@ -1,7 +1,7 @@
 //! Symbolic links.
 //!
 //! Under stores have none. As rclone does it, a link is a file whose content is the target, and whose name has a suffix.
-//! The masters show that file, and so do the listings of read-only mounts without `symlinks=show`.
+//! The masters show that file, and so do the listings of read-only mounts with `symlinks=files`.
 
 use super::failure::{Failure, Result};
 use crate::inodes::link_ino;

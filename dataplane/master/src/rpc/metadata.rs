@@ -34,7 +34,7 @@ use forebay_proto::{
 use forebay_service::Shutdown;
 use forebay_types::{
     Code, FileRef, Ino, Level, MountId, Name, SessionId, Side,
-    mount_option::{RETRIES, SYMLINKS, SYMLINKS_SHOW},
+    mount_option::{RETRIES, SYMLINKS, SYMLINKS_FILES},
 };
 use forebay_ufs::generation;
 use futures::{StreamExt, future, stream};
@@ -293,7 +293,7 @@ impl Metadata for MetadataService {
             table_prefix: table_prefix.map(|length| length as u32),
             shows_symlinks: options
                 .get(SYMLINKS)
-                .is_some_and(|value| value == SYMLINKS_SHOW),
+                .is_none_or(|value| value != SYMLINKS_FILES),
             limits_retries: options.keys().any(|key| Side::of(key).1 == RETRIES),
             is_throttled: term.workers().is_throttled(id),
         }))

@@ -1,6 +1,9 @@
 //! Finds what has a path. A strict answer takes one request for the key itself, whatever lies above it.
 
-use super::{change::KeyChanges, position::Position};
+use super::{
+    change::KeyChanges,
+    position::{Position, in_tree},
+};
 use crate::{
     error::{Error, Result},
     paths::segments,
@@ -10,9 +13,10 @@ use crate::{
 use forebay_proto::v1::{FindKeyRequest, FoundKey};
 use forebay_types::{
     Attr, Code, FileKind, Ino, KeyForm, Name,
+    escape::is_escaped,
     strict::{Scope, is_array_marker},
 };
-use std::time::Duration;
+use std::{borrow::Cow, time::Duration};
 
 /// A name in a directory. If that is strict, a known subdirectory counts without a request, and anything else is compared.
 pub(super) async fn step(
@@ -106,10 +110,14 @@ impl KeyChanges {
         if KeyForm::of_path(path) != KeyForm::Path {
             return self.find_odd(path).await;
         }
-        let (attr, is_strict) = if path.ends_with(b"/") {
+        let (attr, is_strict) = if path.ends_with(b"/") || is_escaped(path) {
             (step_by_step(namespace, path, call).await?, true)
         } else {
-            find_file(namespace, path, call).await?
+            let found = find_file(namespace, path, call).await?;
+            match in_tree(namespace.meta(), path)? {
+                Cow::Owned(escaped) => (resolve(namespace, &escaped).await?, true),
+                Cow::Borrowed(_) => found,
+            }
         };
         let file = attr.filter(|attr| attr.kind == FileKind::File);
         if file.is_some() && is_strict {

@@ -2,7 +2,7 @@
 //!
 //! Extended attributes have what a gateway was given. The store is asked for the rest, once for each version.
 
-use super::{change::KeyChanges, odd::is_odd, spot::known_file};
+use super::{change::KeyChanges, odd::is_odd, position::in_tree, spot::known_file};
 use crate::{
     change::{Claim, Earlier, Intent},
     error::{Error, Result},
@@ -54,7 +54,7 @@ impl KeyChanges {
             return self.describe_odd(path, ino).await;
         }
         let meta = self.namespace.meta();
-        let file = known_file(meta, path)?
+        let file = known_file(meta, &in_tree(meta, path)?)?
             .filter(|file| file.id.ino == ino)
             .ok_or_else(replaced)?;
         let (mut stored, mut is_provisional) = (meta.stored_headers(ino)?, false);

@@ -16,7 +16,11 @@ use bytes::Bytes;
 use forebay_client::object::{EMPTY_ETAG, etag};
 use forebay_meta::{Listed, Meta};
 use forebay_proto::v1::{KeyEntry, ListKeysRequest, ListKeysResponse};
-use forebay_types::{Attr, FileKind, Ino, Name, strict::Scope};
+use forebay_types::{
+    Attr, FileKind, Ino, Name,
+    escape::{Unescaped, is_escaped, unescape},
+    strict::Scope,
+};
 use forebay_ufs::{Depth, PageQuery};
 use std::{sync::Arc, time::Duration};
 
@@ -49,6 +53,7 @@ impl StorePage {
         let at = Position::of(meta, &path)?;
         let is_before = query.after <= prefix || query.after.starts_with(prefix);
         if !is_before
+            || is_escaped(prefix)
             || query.cut(prefix).is_some()
             || namespace.sync().scope(at.dir, Asker::Gateway)? == Scope::Nothing
         {
@@ -104,10 +109,6 @@ impl StorePage {
             let mut key = self.shown(key);
             let cut = query.cut(&key);
             key.truncate(cut.unwrap_or(key.len()));
-            // Its directory only seems to be empty.
-            entries.retain(|it| {
-                it.is_prefix || !it.key.ends_with(b"/") || it.ino == 0 || !key.starts_with(&it.key)
-            });
             let Err(at) = entries.binary_search_by(|it| it.key[..].cmp(&key)) else {
                 continue;
             };
@@ -150,12 +151,7 @@ impl View<'_> {
             _ if sync.scope(dir, Asker::Gateway)? == Scope::Nothing => {
                 sync.directory(dir).await.map(drop)
             }
-            Some(_) => sync.relist(dir, self.call).await.map(drop),
-            None => {
-                sync.relist(dir, self.call).await?;
-                // Only a page has the keys that are no paths.
-                sync.require_listable(dir)
-            }
+            _ => sync.relist(dir, self.call).await.map(drop),
         }
     }
 
@@ -240,6 +236,16 @@ impl Directories for View<'_> {
 
     fn find(&self, dir: Ino, name: &Name) -> Result<Option<Attr>> {
         Ok(self.namespace.meta().lookup(dir, name)?)
+    }
+
+    fn hides(&self, name: &Name, kind: FileKind) -> bool {
+        if self.page.is_none() || !is_escaped(name.as_bytes()) {
+            return false;
+        }
+        // The page adds the others under their own keys, by which clients can read them.
+        let keeps_name = matches!(unescape(name.as_bytes()), Unescaped::Plain(plain)
+            if plain == b"." || plain == b".." || plain.is_empty() && kind == FileKind::File);
+        !keeps_name
     }
 
     fn has_marker(&self, dir: &Attr) -> Result<bool> {

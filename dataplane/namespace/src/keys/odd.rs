@@ -1,4 +1,4 @@
-//! Passes keys that are no paths to the under store (decision 83). The tree never has them.
+//! Passes keys that are no paths to the under store (decision 83). The tree has them only under escaped names.
 
 use super::{
     change::{KeyChanges, stat},
@@ -15,6 +15,7 @@ use crate::{
 use forebay_proto::v1::{FoundKey, KeyDescription};
 use forebay_types::{
     Attr, Code, ContentVersion, FileId, FileKind, FileRef, Fingerprint, Ino, KeyForm, MountSpec,
+    escape::is_escaped,
 };
 use forebay_ufs::{Detail, Object};
 use forebay_ufs_spec::store_of;
@@ -54,6 +55,9 @@ pub(super) fn target(namespace: &Namespace, mounts: &Mounts, path: &[u8]) -> Res
     };
     if let KeyForm::Refused(why) = KeyForm::of_path(path) {
         return Err(refused(why.to_string()));
+    }
+    if is_escaped(path) {
+        return Err(refused("it has an escaped name, too".to_owned()));
     }
     let at = Position::of(meta, path)?;
     let mount = at

@@ -3,7 +3,8 @@
 use crate::{error::Result, tree::unknown};
 use bytes::Bytes;
 use forebay_meta::{DirState, Meta};
-use forebay_types::{Attr, Ino, Name};
+use forebay_types::{Attr, Ino, Name, escape::beside_directory};
+use std::borrow::Cow;
 
 pub(super) struct Position<'a> {
     /// The deepest known directory that a `/` follows in the path.
@@ -39,6 +40,18 @@ impl<'a> Position<'a> {
         Name::new(self.rest.split(|byte| *byte == b'/').next()?.to_vec()).ok()
     }
 
+    /// The escaped name of the file at the end of the path, if a directory has its own name.
+    fn escaped_file(&self, meta: &Meta) -> Result<Option<Name>> {
+        let Ok(name) = Name::new(self.rest.to_vec()) else {
+            return Ok(None);
+        };
+        if meta.subdirectory(self.dir, &name)?.is_none() {
+            return Ok(None);
+        }
+        let escaped = beside_directory(&name);
+        Ok(meta.lookup(self.dir, &escaped)?.map(|_| escaped))
+    }
+
     /// What the tree has at the end of a path without a final `/`.
     pub(super) fn known(&self, meta: &Meta) -> Result<Option<Attr>> {
         match Name::new(self.rest.to_vec()) {
@@ -46,4 +59,14 @@ impl<'a> Position<'a> {
             Err(_) => Ok(None),
         }
     }
+}
+
+/// The path in the tree of the object that a client names by `path`.
+pub(super) fn in_tree<'a>(meta: &Meta, path: &'a [u8]) -> Result<Cow<'a, [u8]>> {
+    let at = Position::of(meta, path)?;
+    let directory = &path[..path.len() - at.rest.len()];
+    Ok(match at.escaped_file(meta)? {
+        Some(name) => [directory, name.as_bytes()].concat().into(),
+        None => path.into(),
+    })
 }

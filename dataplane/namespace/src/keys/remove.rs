@@ -1,6 +1,6 @@
 //! Removes files by their paths, and the directories that end with them.
 
-use super::{change::KeyChanges, marker::has_marker, odd::is_odd, spot::Target};
+use super::{change::KeyChanges, marker::has_marker, odd::is_odd, position::in_tree, spot::Target};
 use crate::{
     change::{Claim, Intent, Remove, removal_of_directory},
     error::{Error, Result},
@@ -17,6 +17,7 @@ impl KeyChanges {
         if is_odd(path) {
             return self.remove_odd(path).await;
         }
+        let path = &*in_tree(self.namespace.meta(), path)?;
         let is_meant = |attr: Attr| (attr.kind == FileKind::Directory) == path.ends_with(b"/");
         let mut found = self.find(path).await;
         if found.as_ref().map_or_else(

@@ -25,6 +25,11 @@ pub(super) trait Directories: Sync {
 
     fn find(&self, dir: Ino, name: &Name) -> Result<Option<Attr>>;
 
+    /// Whether an entry is left out.
+    fn hides(&self, _name: &Name, _kind: FileKind) -> bool {
+        false
+    }
+
     /// Whether a directory is listed although it has entries.
     fn has_marker(&self, dir: &Attr) -> Result<bool>;
 }
@@ -176,6 +181,7 @@ pub(super) async fn walk(
                 }
                 // Keys are text.
                 Some((name, _)) if str::from_utf8(name.as_bytes()).is_err() => continue,
+                Some((name, listed)) if tree.hides(&name, listed.attr.kind) => continue,
                 Some((name, listed)) => {
                     let end: &[u8] = if is_directory(&listed) { b"/" } else { b"" };
                     ([&level.key, name.as_bytes(), end].concat(), listed)

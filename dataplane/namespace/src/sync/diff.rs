@@ -7,7 +7,7 @@
 use super::{naming::Named, seen::Seen};
 use bytes::Bytes;
 use forebay_meta::{Problem, ProblemReason, UfsEntry, UfsKind};
-use forebay_types::{Access, FileKind, Fingerprint, Name};
+use forebay_types::{Access, FileKind, Fingerprint, Name, escape::beside_directory};
 use std::collections::{BTreeMap, btree_map};
 
 /// Most recorded problems of a directory; others are only counted.
@@ -83,6 +83,8 @@ pub(crate) struct Diff {
     /// Files where the metadata has a directory. The rest of the listing shows whether the file replaces the
     /// directory, or is hidden by one of the under store.
     undecided: BTreeMap<Name, UfsEntry>,
+    /// Files at the end of a page. A directory of the same name may start the next one.
+    at_edges: BTreeMap<Name, UfsEntry>,
     problems: Vec<Problem>,
     more_problems: u64,
 }
@@ -94,6 +96,7 @@ impl Diff {
             protected,
             seen: Seen::default(),
             undecided: BTreeMap::new(),
+            at_edges: BTreeMap::new(),
             problems: Vec::new(),
             more_problems: 0,
         }
@@ -110,11 +113,21 @@ impl Diff {
         for problem in named.problems {
             self.problem(problem);
         }
-        for entry in named.entries {
-            match entry.kind {
-                UfsKind::File { .. } => self.take_file(entry, &mut existing, changed)?,
-                UfsKind::Directory { .. } => self.take_directory(entry, &mut existing, changed)?,
+        let last = named.entries.iter().map(|entry| &entry.name).max().cloned();
+        let is_file = |entry: &UfsEntry| matches!(entry.kind, UfsKind::File { .. });
+        let (files, directories): (Vec<_>, Vec<_>) = named.entries.into_iter().partition(is_file);
+        for entry in directories {
+            self.take_directory(entry, &mut existing, changed)?;
+        }
+        for entry in files {
+            let name = entry.name.as_bytes();
+            if last
+                .as_ref()
+                .is_some_and(|it| it.as_bytes().starts_with(name))
+            {
+                self.at_edges.insert(entry.name.clone(), entry.clone());
             }
+            self.take_file(entry, &mut existing, changed)?;
         }
         Ok(())
     }
@@ -131,7 +144,7 @@ impl Diff {
         }
         if let Some(earlier) = self.seen.insert(&entry.name, FileKind::File) {
             if earlier == FileKind::Directory {
-                self.hidden(&entry.name, b"", ProblemReason::HiddenByDirectory);
+                self.take_beside(&entry, existing, changed)?;
             }
             return Ok(());
         }
@@ -142,6 +155,20 @@ impl Diff {
             }
             _ => changed.push(entry),
         }
+        Ok(())
+    }
+
+    /// Shows a file that has the name of a directory under another one.
+    fn take_beside<E>(
+        &mut self,
+        file: &UfsEntry,
+        existing: &mut impl FnMut(&Name) -> Result<Existing, E>,
+        changed: &mut Vec<UfsEntry>,
+    ) -> Result<(), E> {
+        if let Some(escaped) = beside(file) {
+            return self.take_file(escaped, existing, changed);
+        }
+        self.hidden(&file.name, b"", ProblemReason::HiddenByDirectory);
         Ok(())
     }
 
@@ -159,8 +186,12 @@ impl Diff {
         match self.seen.insert(&entry.name, FileKind::Directory) {
             Some(FileKind::Directory) => return Ok(()),
             Some(FileKind::File) => {
-                self.undecided.remove(&entry.name);
-                self.hidden(&entry.name, b"", ProblemReason::HiddenByDirectory);
+                let file = self.undecided.remove(&entry.name);
+                match file.or_else(|| self.at_edges.remove(&entry.name)) {
+                    Some(file) => self.take_beside(&file, existing, changed)?,
+                    // The next listing finds it to be undecided.
+                    None => self.hidden(&entry.name, b"", ProblemReason::HiddenByDirectory),
+                }
             }
             None => {}
         }
@@ -205,6 +236,17 @@ impl Diff {
             self.more_problems += 1;
         }
     }
+}
+
+/// A file under the name that it has beside a directory of its own name. `None`: it is empty, as the objects are with which some
+/// programs mark directories.
+pub(crate) fn beside(file: &UfsEntry) -> Option<UfsEntry> {
+    let has_content =
+        matches!(&file.kind, UfsKind::File { fingerprint, .. } if fingerprint.size > 0);
+    has_content.then(|| UfsEntry {
+        name: beside_directory(&file.name),
+        kind: file.kind.clone(),
+    })
 }
 
 /// The names in the directory at `dir` (absolute, normalized) that are mount points or lead to one.
@@ -347,25 +389,19 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_hides_an_object_of_its_name_in_whatever_order_they_come() {
-        for listing in [
-            [file("a", 1), directory("a")],
-            [directory("a"), file("a", 1)],
-        ] {
-            let mut tree = Tree::new();
-            for round in 0..2 {
-                let (changed, problems) = run(&mut tree, BTreeMap::new(), &listing);
+    fn an_object_beside_a_directory_of_its_name_gets_another_in_whatever_order_they_come() {
+        for (size, names, hidden) in [(1, &["a", "a@forebay@"][..], 0), (0, &["a"], 1)] {
+            for listing in [
+                [file("a", size), directory("a")],
+                [directory("a"), file("a", size)],
+            ] {
+                let mut tree = Tree::new();
+                run(&mut tree, BTreeMap::new(), &listing);
+                assert!(tree.keys().map(Name::to_string).eq(names.iter().copied()));
                 assert_eq!(tree[&name("a")], Existing::Directory(None));
-                assert_eq!(problems.len(), 1);
-                assert_eq!(problems[0].key.as_ref(), b"d/a");
-                assert_eq!(problems[0].reason, ProblemReason::HiddenByDirectory);
-                if round == 1 {
-                    assert_eq!(
-                        changed,
-                        [],
-                        "the directory must not be replaced and made again"
-                    );
-                }
+                let (changed, problems) = run(&mut tree, BTreeMap::new(), &listing);
+                assert_eq!(changed, [], "the directory must not be made again");
+                assert_eq!(problems.len(), hidden);
             }
         }
     }
@@ -410,7 +446,7 @@ mod tests {
 
     proptest! {
         /// Any tree, any listing in any order: the tree becomes what the listing says, with
-        /// directories before files.
+        /// files beside directories escaped.
         #[test]
         fn the_tree_becomes_the_listing(
             before in proptest::collection::btree_map(0u8..8, 0u64..4, 0..8),
@@ -419,17 +455,20 @@ mod tests {
             let text = |n: u8| format!("n{n}");
             let kind = |k: u64| if k == 0 { Existing::Directory(None) } else { Existing::File(print(k), Some(0), None) };
             let mut tree: Tree = before.iter().map(|(n, k)| (name(&text(*n)), kind(*k))).collect();
-            // A store has one object a key: the first counts.
+            // A store has one object a key.
             let mut want = Tree::new();
             let mut listing = Vec::new();
             for (n, k) in &after {
                 let n = text(*n);
                 let entry = if *k == 0 { directory(&n) } else { file(&n, *k) };
-                listing.push(entry);
-                let old = want.get(&name(&n)).cloned();
-                if old.is_none() || *k == 0 {
-                    want.insert(name(&n), kind(*k));
+                let is_same_key = |it: &UfsEntry| it.name == entry.name && (it == &directory(&n)) == (*k == 0);
+                if listing.iter().any(is_same_key) {
+                    continue;
                 }
+                listing.push(entry);
+                let has_directory = after.iter().any(|(other, k)| text(*other) == n && *k == 0);
+                let mark = if *k > 0 && has_directory { "@forebay@" } else { "" };
+                want.insert(name(&format!("{n}{mark}")), kind(*k));
             }
             run(&mut tree, BTreeMap::new(), &listing);
             prop_assert_eq!(tree, want);

@@ -20,7 +20,7 @@ use crate::{
 };
 use forebay_meta::{Command, UfsEntry, UfsKind};
 use forebay_service::Shutdown;
-use forebay_types::{Code, FileKind, Ino, Name};
+use forebay_types::{Code, FileKind, Ino, Name, escape::is_escaped};
 use futures::FutureExt;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
@@ -82,6 +82,8 @@ impl Names {
             return Ok(EntryChanges::default());
         };
         let changes = match attr.kind {
+            // Only a listing shows whether that is still the name of its key.
+            _ if is_escaped(name.as_bytes()) => self.list(parent, progress).await?,
             FileKind::File => self.compare_file(ino, parent, progress).await?,
             FileKind::Directory => {
                 let place = (parent, &name);
@@ -92,6 +94,14 @@ impl Names {
         let key = self.context.key(parent, &name)?;
         self.comparisons.put(key, begun);
         Ok(changes)
+    }
+
+    async fn list(&self, dir: Ino, progress: &Progress) -> Result<EntryChanges> {
+        let patience = self.context.sync_timeout(&self.context.dir_state(dir)?);
+        let listed = self.listings.list(dir, Join::fresh());
+        progress
+            .while_waiting_for(listed.result_within(patience))
+            .await
     }
 
     async fn compare_file(
@@ -200,9 +210,7 @@ impl Names {
             return self.upsert(moment, parent, name.clone(), kind).await;
         }
         // Removing it would remove everything below: only a listing may do that.
-        let listed = self.listings.list(parent, Join::fresh());
-        let listed = listed.result_within(self.context.sync_timeout(&above));
-        let refused = match progress.while_waiting_for(listed).await {
+        let refused = match self.list(parent, progress).await {
             Err(error) if error.code == Code::PermissionDenied => error,
             listed => return listed,
         };
@@ -233,6 +241,11 @@ impl Names {
         let key = [&state.prefix, name.as_bytes()].concat();
         let mut changes = EntryChanges::default();
         if Reserved::of(&self.context.meta, state.mount).hides(&key) {
+            return Ok(changes);
+        }
+        if is_escaped(name.as_bytes()) {
+            changes = self.list(dir, progress).await?;
+            self.comparisons.put(self.context.key(dir, name)?, begun);
             return Ok(changes);
         }
         let lock = self.locks.of(dir);

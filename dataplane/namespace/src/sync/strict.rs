@@ -12,19 +12,19 @@ use super::{
         Stamp,
         ranges::{Compared, Request},
     },
-    tables::{Tables, is_partition},
+    tables::Tables,
 };
 use crate::{
-    error::{Error, Result},
+    error::Result,
     pipeline::EntryChanges,
     single_flight::{self, Join, Progress, SingleFlight},
 };
 use forebay_meta::DirState;
 use forebay_service::Shutdown;
 use forebay_types::{
-    Code, FileKind, Ino, KeyForm, Markers, MountSpec, Name, SyncPolicy,
+    Code, FileKind, Ino, Markers, MountSpec, Name, SyncPolicy,
     mount_option::{MARKERS, QUOTA},
-    strict::{Scope, Walker, is_columnar},
+    strict::{Scope, Walker},
 };
 use futures::{FutureExt as _, future::OptionFuture};
 use quick_cache::sync::Cache;
@@ -201,39 +201,6 @@ impl Sync {
         Ok(freshness::explain(self.strictness(&state), role))
     }
 
-    /// Refuses to list a table of which a file system cannot show everything.
-    pub(crate) fn require_listable(&self, dir: Ino) -> Result<()> {
-        let meta = &self.context.meta;
-        if meta.problem_count() == 0 {
-            return Ok(());
-        }
-        let state = self.context.dir_state(dir)?;
-        if matches!(self.strictness(&state), Strictness::Off(_)) {
-            return Ok(());
-        }
-        // A value such as `/x` hides all that would show a partition to be a table's.
-        let is_in_partition = meta
-            .parent(dir)?
-            .is_some_and(|(_, name)| is_partition(name.as_bytes()));
-        let is_hidden_partition = is_in_partition && meta.is_shorter(dir, 0)?;
-        for key in meta.problems_in(dir)?.0 {
-            let name = key.strip_prefix(&state.prefix[..]).unwrap_or_default();
-            if KeyForm::of(name) != KeyForm::Path
-                && (is_partition(name) && name.ends_with(b"/")
-                    || is_columnar(name)
-                    || is_hidden_partition
-                    || self.strict.tables.role(dir, &state)?.scope() == Scope::Everything)
-            {
-                let text = format!(
-                    "the table has the key '{}', which is no path, so its rows would be missing: rename it, or use the gateway",
-                    String::from_utf8_lossy(&key).escape_debug()
-                );
-                return Err(Error::new(Code::Corrupt, text));
-            }
-        }
-        Ok(())
-    }
-
     /// Whether an unchanged listing must be recorded. Otherwise the directory would be due although it was just listed.
     fn stamp(&self, dir: Ino) -> Stamp {
         let is_due_soon = self.context.dir_state(dir).and_then(|state| {
@@ -257,7 +224,6 @@ impl Sync {
         }
         self.require_leader()?;
         let lease = self.relist_for(dir, walker).await?;
-        self.require_listable(dir)?;
         Ok(lease.or(self.directory_now(dir)?).unwrap_or_default())
     }
 

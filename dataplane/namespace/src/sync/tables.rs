@@ -44,7 +44,7 @@ pub(super) fn is_log(name: &Name) -> bool {
 }
 
 /// Whether a name has the form `key=value`.
-pub(super) fn is_partition(name: &[u8]) -> bool {
+fn is_partition(name: &[u8]) -> bool {
     name.iter().skip(1).any(|byte| *byte == b'=')
 }
 

@@ -49,8 +49,8 @@ mount_options! {
     READERS = "readers", OneOf(&["current", READERS_SNAPSHOT]), Value("current"),
         "With `snapshot`, a reader in a writable mount keeps the version that it has opened, and reads at the speed of the disk. Not with `locks=cluster`",
         of(CHANGING), not_in_datasets();
-    SYMLINKS = "symlinks", OneOf(&["files", SYMLINKS_SHOW]), Value("files"),
-        "With `show`, read-only mounts list a symbolic link as `NAME` instead of the file `NAME.rclonelink`",
+    SYMLINKS = "symlinks", OneOf(&[SYMLINKS_FILES, "show"]), Value("show"),
+        "With `files`, read-only mounts list the file `NAME.rclonelink` instead of the symbolic link `NAME`",
         of(CHANGING);
     QUOTA = "quota", Quotas, Described("no limit"),
         "Maximum total size of the files in the mount, or in directories of it; further writes fail with `EDQUOT`",
@@ -170,8 +170,8 @@ pub const STRICT_OFF: &str = "off";
 /// The value of [`LINKS`] with which `link` copies a file.
 pub const LINKS_COPY: &str = "copy";
 
-/// The value of [`SYMLINKS`] with which listings have links.
-pub const SYMLINKS_SHOW: &str = "show";
+/// The value of [`SYMLINKS`] with which listings have the files that hold links.
+pub const SYMLINKS_FILES: &str = "files";
 
 /// The declarations of the options that mounts of the store with this scheme have.
 pub fn of_store(scheme: &str) -> impl Iterator<Item = StoreOption> {

@@ -18,7 +18,7 @@ use crate::{
     retry::{Attempts, Failure, Retry, RetryPolicy},
     under_store::Object,
 };
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use forebay_types::{Code, mount_option::FROZEN};
 use http::{
     HeaderMap, Method, StatusCode,
@@ -57,6 +57,7 @@ pub(crate) struct Bucket {
     /// Set in a frozen mount.
     pub(super) versions: Option<Versions>,
     pub(super) archived: Mutex<super::archive::Archived>,
+    pub(super) hashed: super::escapes::HashedNames,
 }
 
 impl Bucket {
@@ -73,16 +74,10 @@ impl Bucket {
             rejects_conditions: AtomicBool::new(false),
             has_folders: AtomicBool::new(false),
             archived: Mutex::default(),
+            hashed: super::escapes::HashedNames::default(),
             checksums: Mutex::default(),
             versions: options.text(FROZEN).map(|_| Versions::default()),
         }
-    }
-
-    pub(crate) fn absolute(&self, key: &[u8]) -> Bytes {
-        let mut absolute = BytesMut::with_capacity(self.base.len() + key.len());
-        absolute.extend_from_slice(&self.base);
-        absolute.extend_from_slice(key);
-        absolute.freeze()
     }
 
     /// The URI of an absolute key, for messages.

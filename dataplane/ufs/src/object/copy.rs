@@ -68,7 +68,7 @@ impl ObjectStore {
         to: &[u8],
         condition: &Precondition,
     ) -> Result<Receipt> {
-        let to = self.bucket.absolute(to);
+        let to = self.bucket.locate(to).await?;
         let (source, replaces) = self.look_at(from, (&to, condition)).await?;
         self.copy_to(&source, &to, (condition, &replaces)).await
     }

@@ -8,6 +8,7 @@ pub(crate) mod checksum;
 mod conditional;
 pub(crate) mod conditions;
 mod copy;
+mod escapes;
 mod folder;
 pub(crate) mod generation;
 pub(crate) mod headers;

@@ -40,7 +40,7 @@ impl ObjectStore {
         key: &[u8],
         from: PropertiesFrom<'_>,
     ) -> Result<Upload> {
-        let absolute = self.bucket.absolute(key);
+        let absolute = self.bucket.locate(key).await?;
         let route = self.bucket.route();
         let mut copy_of = None;
         // Other processes send the parts of a client's upload, and not every store gives a copied part a CRC.

@@ -21,8 +21,10 @@ use crate::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_types::{Code, Fingerprint};
-use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::BoxStream};
+use forebay_types::{Code, Fingerprint, KeyForm};
+use futures::{
+    FutureExt as _, StreamExt as _, TryFutureExt as _, future::BoxFuture, stream::BoxStream,
+};
 use parking_lot::Mutex;
 use std::{
     ops::Range,
@@ -91,6 +93,35 @@ fn relative(bucket: &Bucket, prefix: &[u8], depth: Depth, mut page: Page) -> Res
     })
 }
 
+/// See [`KeyRange::odd`].
+fn odd_keys(page: &ListPage) -> ListPage {
+    let is_odd = |key: &[u8]| KeyForm::of(key) == KeyForm::Odd;
+    let mut keys: Vec<&Bytes> = page.objects.iter().map(|object| &object.key).collect();
+    keys.extend(&page.prefixes);
+    keys.sort();
+    let may_be_hidden = |object: &Object| {
+        let directory = [&object.key[..], b"/"].concat();
+        let next = keys.partition_point(|key| ***key < *directory);
+        let is_file = object.fingerprint.size > 0 && !object.key.ends_with(b"/");
+        // At the end of the page, the directory may be on the next one.
+        is_file && keys.get(next).is_none_or(|key| key.starts_with(&directory))
+    };
+    let objects = page.objects.iter();
+    ListPage {
+        objects: objects
+            .filter(|it| is_odd(&it.key) || may_be_hidden(it))
+            .cloned()
+            .collect(),
+        prefixes: page
+            .prefixes
+            .iter()
+            .filter(|it| is_odd(it))
+            .cloned()
+            .collect(),
+        ..ListPage::default()
+    }
+}
+
 /// Whether a page has all keys from the start of its query to its own last one. Some stores ignore the start, and some list in
 /// any order.
 fn is_range(page: &Page, query: &ListQuery<'_>) -> bool {
@@ -139,19 +170,28 @@ impl Pages for Folder {
 #[async_trait]
 impl UnderStore for ObjectStore {
     fn list(&self, prefix: &[u8], depth: Depth) -> BoxStream<'static, Result<ListPage>> {
-        let prefix = self.bucket.absolute(prefix);
-        let length = prefix.len();
-        let (listed, of) = (prefix.clone(), self.bucket.clone());
-        let what = self.bucket.uri(&prefix);
         let bucket = self.bucket.clone();
-        let folder = Folder {
-            bucket,
-            prefix,
-            delimiter: depth == Depth::Directory,
+        let path = prefix.to_vec();
+        let parallel = self.list_parallel;
+        let start = async move {
+            let prefix = bucket.locate_prefix(&path).await?;
+            let folder = Folder {
+                bucket: bucket.clone(),
+                prefix: prefix.clone(),
+                delimiter: depth == Depth::Directory,
+            };
+            let pages = list(
+                Arc::new(folder),
+                prefix.len(),
+                parallel,
+                bucket.uri(&prefix),
+            );
+            Ok(pages.map(move |page| {
+                let page = relative(&bucket, &prefix, depth, page.map_err(into_unavailable)?)?;
+                Ok(bucket.escape(page))
+            }))
         };
-        list(Arc::new(folder), length, self.list_parallel, what)
-            .map(move |page| relative(&of, &listed, depth, page.map_err(into_unavailable)?))
-            .boxed()
+        start.try_flatten_stream().boxed()
     }
 
     async fn tree(&self, prefix: &[u8], pages: usize) -> Result<Option<Vec<Object>>> {
@@ -165,7 +205,7 @@ impl UnderStore for ObjectStore {
             }
             return Ok(Some(objects));
         }
-        let prefix = self.bucket.absolute(prefix);
+        let prefix = self.bucket.locate_prefix(prefix).await?;
         let query = ListQuery {
             prefix: &prefix,
             ..ListQuery::default()
@@ -174,18 +214,18 @@ impl UnderStore for ObjectStore {
         if page.next.is_some() {
             return Ok(None);
         }
-        Ok(Some(
-            relative(&self.bucket, &prefix, Depth::Recursive, page)?.objects,
-        ))
+        let page = relative(&self.bucket, &prefix, Depth::Recursive, page)?;
+        Ok(Some(self.bucket.escape(page).objects))
     }
 
     async fn page(&self, asked: &PageQuery) -> Result<Option<KeyRange>> {
-        let start = (!asked.after.is_empty()).then(|| self.bucket.absolute(&asked.after));
+        let absolute = |key: &[u8]| [&self.bucket.base, key].concat();
+        let start = (!asked.after.is_empty()).then(|| absolute(&asked.after));
         if start.is_some() && self.list_parallel < 2 {
             // Its listings never start in the middle.
             return Ok(None);
         }
-        let prefix = self.bucket.absolute(&asked.prefix);
+        let prefix = absolute(&asked.prefix);
         let query = ListQuery {
             prefix: &prefix,
             delimiter: asked.depth == Depth::Directory,
@@ -206,7 +246,10 @@ impl UnderStore for ObjectStore {
         let follows = |key: &Bytes| start.is_none() || *key > asked.after;
         page.objects.retain(|object| follows(&object.key));
         page.prefixes.retain(follows);
+        let odd = odd_keys(&page);
+        let page = self.bucket.escape(page);
         Ok(Some(KeyRange {
+            odd,
             after: asked.after.clone(),
             last: last.map(|last| last.slice(self.bucket.base.len()..)),
             objects: page.objects,
@@ -215,14 +258,14 @@ impl UnderStore for ObjectStore {
     }
 
     async fn head(&self, key: &[u8]) -> Result<Option<Object>> {
-        match self.bucket.stat(&self.bucket.absolute(key)).await {
+        match self.bucket.stat(&self.bucket.locate(key).await?).await {
             Err(error) if error.code == Code::NotFound => Ok(None),
             found => found.map(Some),
         }
     }
 
     async fn stat(&self, key: &[u8]) -> Result<Object> {
-        let key = self.bucket.absolute(key);
+        let key = self.bucket.locate(key).await?;
         match self.bucket.stat(&key).await {
             // A response to HEAD has no body to distinguish a missing object from a gateway without its
             // backend; a listing does.
@@ -234,7 +277,7 @@ impl UnderStore for ObjectStore {
     }
 
     async fn has_directory(&self, prefix: &[u8]) -> Result<bool> {
-        let prefix = self.bucket.absolute(prefix);
+        let prefix = self.bucket.locate_prefix(prefix).await?;
         if self.bucket.first_of(&prefix).await?.is_some() {
             return Ok(true);
         }
@@ -248,7 +291,7 @@ impl UnderStore for ObjectStore {
     async fn read(&self, key: &[u8], range: Range<u64>, expected: &Fingerprint) -> Result<Body> {
         reading::read(
             self.bucket.clone(),
-            self.bucket.absolute(key),
+            self.bucket.locate(key).await?,
             range,
             expected,
         )
@@ -257,7 +300,7 @@ impl UnderStore for ObjectStore {
 
     async fn get_small(&self, key: &[u8], limit: usize) -> Result<Option<Bytes>> {
         self.bucket
-            .get_small(&self.bucket.absolute(key), limit)
+            .get_small(&self.bucket.locate(key).await?, limit)
             .await
     }
 
@@ -271,7 +314,7 @@ impl UnderStore for ObjectStore {
         expected: Option<&Fingerprint>,
         detail: Detail,
     ) -> Result<Description> {
-        self.description(&self.bucket.absolute(key), expected, detail)
+        self.description(&self.bucket.locate(key).await?, expected, detail)
             .await
     }
 

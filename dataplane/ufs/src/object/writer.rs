@@ -25,7 +25,11 @@ use crate::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_types::{Code, Fingerprint, object::Receipt};
+use forebay_types::{
+    Code, Fingerprint,
+    escape::{MARK, is_escaped},
+    object::Receipt,
+};
 use http::{HeaderMap, header::ETAG};
 
 pub(super) fn new_mark() -> String {
@@ -163,12 +167,26 @@ impl StoreWriter for ObjectStore {
         );
         Relation {
             can_copy,
-            keys: Vec::from_iter(is_inside.then(|| object.key.slice(base.len()..))),
+            keys: if is_inside {
+                self.bucket.paths_of(object.key.slice(base.len()..))
+            } else {
+                Vec::new()
+            },
             drops,
         }
     }
 
     fn check_key(&self, key: &[u8]) -> Result<()> {
+        let name = key
+            .rsplit(|byte| *byte == b'/')
+            .find(|name| !name.is_empty());
+        if name.is_some_and(is_escaped) {
+            let text = format!(
+                "cannot create '{}': {MARK} in a name stands for a key that is no path: use another name",
+                String::from_utf8_lossy(key).escape_debug()
+            );
+            return Err(Error::new(Code::InvalidArgument, text));
+        }
         let key = self.bucket.absolute(key);
         let refusal = self.bucket.route().writes().refuses_key(&key);
         refusal.map_or(Ok(()), |(code, why)| {
@@ -220,7 +238,7 @@ impl StoreWriter for ObjectStore {
     }
 
     async fn put(&self, object: NewObject<'_>) -> Result<Receipt> {
-        let key = self.bucket.absolute(object.key);
+        let key = self.bucket.locate(object.key).await?;
         let (properties, old) = self.properties_of(&key, &object).await?;
         let mark = &object.mark.map_or_else(new_mark, str::to_owned);
         let put = match &object.content {
@@ -311,7 +329,7 @@ impl StoreWriter for ObjectStore {
         to: &[u8],
     ) -> Result<Receipt> {
         let (from, condition) = match from {
-            CopySource::Key(key, condition) => (self.bucket.absolute(key), condition),
+            CopySource::Key(key, condition) => (self.bucket.locate(key).await?, condition),
             CopySource::Mount {
                 uri,
                 key,
@@ -322,10 +340,11 @@ impl StoreWriter for ObjectStore {
                     let text = format!("{uri} is in another bucket");
                     return Err(Error::new(Code::Unsupported, text));
                 }
-                ([source.prefix.as_bytes(), key].concat().into(), condition)
+                let from = self.bucket.locate_in(source.prefix.as_bytes(), key);
+                (from.await?, condition)
             }
             CopySource::Described(original, headers) => {
-                let to = self.bucket.absolute(to);
+                let to = self.bucket.locate(to).await?;
                 return self.copy_as((original, expected), &to, headers).await;
             }
         };
@@ -339,7 +358,8 @@ impl StoreWriter for ObjectStore {
         to: &[u8],
         condition: &Precondition,
     ) -> Result<Fingerprint> {
-        let (old, new) = (self.bucket.absolute(from), self.bucket.absolute(to));
+        let old = self.bucket.locate(from).await?;
+        let new = self.bucket.locate(to).await?;
         let (source, replaces) = self
             .look_at((old.clone(), expected), (&new, condition))
             .await?;
@@ -380,7 +400,7 @@ impl StoreWriter for ObjectStore {
     }
 
     async fn delete(&self, key: &[u8], deletion: Deletion<'_>) -> Result<()> {
-        let key = self.bucket.absolute(key);
+        let key = self.bucket.locate(key).await?;
         if let Deletion::Any(expected) = deletion {
             let condition = Precondition::Version(expected.clone());
             let saves_head = self.compared_here(Purpose::Delete, &condition).is_some()
@@ -418,7 +438,7 @@ impl StoreWriter for ObjectStore {
     }
 
     async fn remove_directory(&self, prefix: &[u8], _: Leftovers) -> Result<()> {
-        let key = self.bucket.absolute(prefix);
+        let key = self.bucket.locate(prefix).await?;
         for folder in self.bucket.folders_of(&key).await? {
             match self.delete_object(&folder.key, &folder.fingerprint).await {
                 // Something was stored below it.

@@ -36,9 +36,13 @@ impl Namespace {
             let mut metadata = view.master.metadata();
             async move { metadata.behavior(BehaviorRequest { ino: ino.0 }).await }
         };
+        let by_default = BehaviorResponse {
+            shows_symlinks: true,
+            ..BehaviorResponse::default()
+        };
         let answer = tokio::select! {
             biased;
-            () = view.reachability.lost() => return Ok(known.unzip().1.unwrap_or_default()),
+            () = view.reachability.lost() => return Ok(known.map_or(by_default, |(_, it)| it)),
             answer = Box::pin(view.master.retrying("options", ask)) => answer,
         };
         let answer = answer?.into_inner();

@@ -11,8 +11,8 @@ use crate::{
     reserved::Reserved,
     single_flight::Progress,
     sync::{
-        diff::{Diff, Loss, protected},
-        existing::existing_in_page,
+        diff::{Diff, Loss, beside, protected},
+        existing::{existing, existing_in_page},
         naming::name_page,
         trees::Tree,
         walkers::MAX_PAGES,
@@ -20,7 +20,7 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_meta::{Command, Meta, Problem, UfsEntry, UfsKind};
-use forebay_types::{Attr, FileKind, Ino, KeyForm, MountId, Name, policy::is_within};
+use forebay_types::{Attr, FileKind, Ino, MountId, Name, escape::is_escaped, policy::is_within};
 use forebay_ufs::{Depth, KeyRange, ListPage, PageQuery};
 use parking_lot::Mutex;
 use std::{
@@ -50,7 +50,7 @@ pub(crate) struct Compared {
     pub(crate) covered: HashSet<Ino>,
     /// Inodes that must be compared one by one, parents first.
     pub(crate) doubts: Vec<Ino>,
-    /// The keys that are no paths.
+    /// See [`KeyRange::odd`].
     pub(crate) odd: ListPage,
 }
 
@@ -177,9 +177,9 @@ impl Part {
         }
         let mut diff = Diff::new(prefix.clone(), guard);
         let named = name_page(prefix, self.page.clone());
-        let existing = existing_in_page(meta, *dir, &named.entries)?;
+        let known = existing_in_page(meta, *dir, &named.entries)?;
         let mut changed = Vec::new();
-        diff.take(named, existing, &mut changed)?;
+        diff.take(named, known, &mut changed)?;
         changed.extend(diff.decide());
 
         let is_of_client = |name: &Name| {
@@ -194,6 +194,12 @@ impl Part {
                     if attr.kind == FileKind::Directory || attr.ino >= span.first_new =>
                 {
                     found.doubts.push(attr.ino);
+                    // The directory may lie outside of the response. If it is gone, a listing puts this right.
+                    if let Some(file) = beside(&entry).filter(|_| attr.kind == FileKind::Directory)
+                        && !existing(meta, *dir, &file.name)?.is(&file.kind)
+                    {
+                        found.changed.push(file);
+                    }
                 }
                 _ => found.changed.push(entry),
             }
@@ -208,8 +214,9 @@ impl Part {
             if is_of_client(&name)? {
                 continue;
             }
-            // A directory may be empty, or have got a new file below it.
-            if is_proof && attr.kind == FileKind::File && attr.ino < span.first_new {
+            // A directory may be empty, or have got a new file below it. The key of an escaped name may lie elsewhere.
+            let is_plain_file = attr.kind == FileKind::File && !is_escaped(name.as_bytes());
+            if is_proof && is_plain_file && attr.ino < span.first_new {
                 found.gone.push(name);
             } else {
                 found.doubts.push(attr.ino);
@@ -218,26 +225,6 @@ impl Part {
         found.need_listing = found.doubts.len() > MAX_DOUBTS || loss.gone > SCAN;
         found.problems = diff.into_problems().0;
         Ok(found)
-    }
-}
-
-/// The keys of a page that a gateway lists although they are no paths.
-fn odd_keys(page: &ListPage, reserved: &Reserved) -> ListPage {
-    let is_odd = |key: &[u8]| KeyForm::of(key) == KeyForm::Odd && !reserved.hides(key);
-    ListPage {
-        objects: page
-            .objects
-            .iter()
-            .filter(|it| is_odd(&it.key))
-            .cloned()
-            .collect(),
-        prefixes: page
-            .prefixes
-            .iter()
-            .filter(|it| is_odd(it))
-            .cloned()
-            .collect(),
-        ..ListPage::default()
     }
 }
 
@@ -301,9 +288,10 @@ impl Listings {
         };
         let reserved = Reserved::of(meta, state.mount);
         reserved.remove_from(&mut page);
+        reserved.remove_from(&mut range.odd);
         let compared = Mutex::new(Compared {
             last: range.last.clone(),
-            odd: odd_keys(&page, &reserved),
+            odd: std::mem::take(&mut range.odd),
             ..Compared::default()
         });
         let mut tree = Tree::new(&state.prefix, page.objects);
