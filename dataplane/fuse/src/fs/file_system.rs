@@ -561,6 +561,7 @@ impl<B: Backing> Fs<B> {
 
     async fn listing_at(&self, at: Location, walker: impl Fn() -> Walker) -> Result<Arc<Listing>> {
         let Location::At(ino) = at else {
+            self.root.confirm_missing(self.namespace()).await?;
             return Ok(Arc::new(Listing::new(self.empty_root(), Ino::ROOT, [])));
         };
         let mut listing = self

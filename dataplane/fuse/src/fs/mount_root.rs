@@ -154,6 +154,20 @@ impl MountRoot {
         self.cluster_ino(namespace, ino).await
     }
 
+    /// Fails with `Stale` if the store has got the missing root by now. A listing must show that.
+    pub(crate) async fn confirm_missing(&self, namespace: &Namespace) -> Result<()> {
+        let path = self.to_string().into();
+        let found = tokio::select! {
+            biased;
+            () = namespace.cut_off_changed(false) => return Ok(()),
+            found = Box::pin(namespace.resolve(&path)) => found,
+        };
+        if found.is_ok_and(|found| found.attr.kind == FileKind::Directory) {
+            return Err(Failure::of(Code::Stale, format!("{self} exists again")));
+        }
+        Ok(())
+    }
+
     /// Makes the next [`MountRoot::locate`] ask the masters.
     pub(crate) fn distrust(&self, namespace: &Namespace) {
         let entries = self.resolved.read().entries.clone();

@@ -67,7 +67,12 @@ pub(super) async fn later(namespace: &Namespace, what: Request) -> Result<Respon
         }
         Request::Resolve(resolve) => {
             let Resolved { attr, parent, name } = match resolve.ino {
-                0 => namespace.resolve(&resolve.path).await?,
+                0 => match namespace.resolve(&resolve.path).await {
+                    Err(error) if error.code == Code::NotFound => {
+                        namespace.resolve_strictly(&resolve.path).await?
+                    }
+                    resolved => resolved?,
+                },
                 ino => namespace.resolve_inode(Ino(ino))?,
             };
             Ok(Response::Resolve(Box::new(v1::ResolveResponse {

@@ -238,6 +238,12 @@ async fn read(
     let was_listed = state.is_none_or(|state| state.synced_ns.is_some());
     let sync = namespace.sync();
     match unlisted {
+        // The files of a list were found when it was read, but may have been replaced.
+        Unlisted::Relist(call) if filter.list.is_some() => {
+            if was_listed && sync.follows_store(dir)? {
+                sync.relist(dir, call).await?;
+            }
+        }
         _ if filter.list.is_some() => {}
         Unlisted::RelistKnown(_) if !was_listed && namespace.meta().is_shorter(dir, 0)? => {}
         Unlisted::Relist(call) | Unlisted::RelistKnown(call) if sync.follows_store(dir)? => {

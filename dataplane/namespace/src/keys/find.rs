@@ -8,7 +8,7 @@ use crate::{
     error::{Error, Result},
     paths::segments,
     sync::{Asker, Call, Request},
-    tree::Namespace,
+    tree::{Namespace, Resolved},
 };
 use forebay_proto::v1::{FindKeyRequest, FoundKey};
 use forebay_types::{
@@ -54,6 +54,14 @@ pub(super) async fn step_by_step(
         };
     }
     Ok(found)
+}
+
+impl Namespace {
+    /// As [`Namespace::resolve`], but the store is asked for a file and for missing names, unless its mount is not strict.
+    pub async fn resolve_strictly(&self, path: &[u8]) -> Result<Resolved> {
+        step_by_step(self, path, Call::now()).await?;
+        self.resolve(path).await
+    }
 }
 
 /// What has a path by the sync interval of its mount.
@@ -110,14 +118,14 @@ impl KeyChanges {
         if KeyForm::of_path(path) != KeyForm::Path {
             return self.find_odd(path).await;
         }
-        let (attr, is_strict) = if path.ends_with(b"/") || is_escaped(path) {
+        let found = if path.ends_with(b"/") || is_escaped(path) {
             (step_by_step(namespace, path, call).await?, true)
         } else {
-            let found = find_file(namespace, path, call).await?;
-            match in_tree(namespace.meta(), path)? {
-                Cow::Owned(escaped) => (resolve(namespace, &escaped).await?, true),
-                Cow::Borrowed(_) => found,
-            }
+            find_file(namespace, path, call).await?
+        };
+        let (attr, is_strict) = match in_tree(namespace.meta(), path)? {
+            Cow::Owned(escaped) => (resolve(namespace, &escaped).await?, true),
+            Cow::Borrowed(_) => found,
         };
         let file = attr.filter(|attr| attr.kind == FileKind::File);
         if file.is_some() && is_strict {

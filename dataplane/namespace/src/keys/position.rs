@@ -3,7 +3,10 @@
 use crate::{error::Result, tree::unknown};
 use bytes::Bytes;
 use forebay_meta::{DirState, Meta};
-use forebay_types::{Attr, Ino, Name, escape::beside_directory};
+use forebay_types::{
+    Attr, Ino, Name,
+    escape::{beside_directory, escape, is_escaped},
+};
 use std::borrow::Cow;
 
 pub(super) struct Position<'a> {
@@ -64,6 +67,15 @@ impl<'a> Position<'a> {
 /// The path in the tree of the object that a client names by `path`.
 pub(super) fn in_tree<'a>(meta: &Meta, path: &'a [u8]) -> Result<Cow<'a, [u8]>> {
     let at = Position::of(meta, path)?;
+    if is_escaped(at.rest) && at.known(meta)?.is_none() {
+        // The key itself has a mark.
+        let names = at.rest.split_inclusive(|byte| *byte == b'/').map(|part| {
+            let name = part.strip_suffix(b"/").unwrap_or(part);
+            [&escape(name), &part[name.len()..]].concat()
+        });
+        let above = path[..path.len() - at.rest.len()].iter().copied();
+        return Ok(above.chain(names.flatten()).collect());
+    }
     let directory = &path[..path.len() - at.rest.len()];
     Ok(match at.escaped_file(meta)? {
         Some(name) => [directory, name.as_bytes()].concat().into(),

@@ -80,7 +80,9 @@ impl Spot {
         require_outside_feed(meta, Some(mount), &key)?;
         key.pop();
         let store = mounts.store(mount)?;
-        check_key(&*store, &key)?;
+        if self.present.is_none() {
+            check_key(&*store, &key)?;
+        }
         let key = key.into();
         Ok(Target { mount, key, store })
     }

@@ -225,7 +225,7 @@ impl Namespace {
         Ok(())
     }
 
-    /// Resolves an absolute path, in one question to the masters however deep it is.
+    /// Resolves an absolute path, in one question to the masters however deep it is. Missing names are strict.
     pub async fn resolve(&self, path: &Bytes) -> Result<Resolved> {
         let path = path.clone();
         self.ask_resolve(v1::ResolveRequest { path, ino: 0 }).await
