@@ -1,11 +1,22 @@
 //! Questions about what a store would take, for modules that must not change one.
 
 use crate::error::Result;
+use forebay_types::{KeyForm, escape::MARK};
 use forebay_ufs::{Description, UnderStore, writer_for_gateway, writer_of};
 
 /// Fails for a key that the store would refuse or rewrite.
 pub(crate) fn check_key(store: &dyn UnderStore, key: &[u8]) -> Result<()> {
     Ok(writer_of(store)?.check_key(key)?)
+}
+
+/// As [`check_key`] for the copy of an object. That may be a file beside a directory of its name, unless its name is empty.
+pub(crate) fn check_copied_key(store: &dyn UnderStore, key: &[u8]) -> Result<()> {
+    match str::from_utf8(key).map(|text| text.replace(MARK, "")) {
+        Ok(plain) if KeyForm::of(plain.as_bytes()) == KeyForm::Path && !plain.ends_with('/') => {
+            check_key(store, plain.as_bytes())
+        }
+        _ => check_key(store, key),
+    }
 }
 
 /// The properties that a copy in this store would lack.

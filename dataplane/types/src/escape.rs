@@ -72,7 +72,7 @@ fn hashed(name: &[u8]) -> Vec<u8> {
     let head = name.iter().take(HEAD).take_while(is_plain).count();
     let head = (0..=head).rfind(starts_character).unwrap_or(0);
     let tail = name[head..].iter().rev().take(TAIL).take_while(is_plain);
-    let tail = (name.len() - tail.count()..).find(starts_character);
+    let tail = (name.len() - tail.count()..name.len()).find(starts_character);
     let hash = format!("{HASH_START}{:0DIGITS$x}@", hash(name));
     let tail = &name[tail.unwrap_or(name.len())..];
     [&name[..head], hash.as_bytes(), tail].concat()

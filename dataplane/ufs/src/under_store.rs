@@ -89,8 +89,8 @@ pub struct KeyRange {
     pub objects: Vec<Object>,
     /// With [`Depth::Directory`], the subdirectories. They end in `/`.
     pub prefixes: Vec<Bytes>,
-    /// What a gateway lists under its own key: keys of [`KeyForm::Odd`](forebay_types::KeyForm::Odd), and files that may have the
-    /// name of a directory.
+    /// What a gateway lists under its own key: keys with an empty or long name or with a mark, and files that may have the name
+    /// of a directory.
     pub odd: ListPage,
 }
 

@@ -23,11 +23,15 @@ fn too_long() -> Failure {
     Failure::new(Failure::NAME_TOO_LONG, text)
 }
 
+/// Whether the content of a file can be the target of a link.
+fn has_target(attr: &Attr) -> bool {
+    attr.kind == FileKind::File && (1..TARGET).contains(&attr.size)
+}
+
 /// The name of the link that a file is.
 fn shown(name: &Name, attr: &Attr) -> Option<Name> {
     let link = shown_name(name.as_bytes())?;
-    let is_file = attr.kind == FileKind::File;
-    Name::new(link.to_vec()).ok().filter(|_| is_file)
+    Name::new(link.to_vec()).ok().filter(|_| has_target(attr))
 }
 
 /// An entry as its listing shows it: a link in place of the file that it is, unless a file of the same name hides it.
@@ -48,7 +52,7 @@ pub(super) async fn find(volume: &Volume, dir: Ino, name: &Name) -> Result<Lease
         return Ok(Leased { value: None, valid });
     };
     let Leased { value, valid } = volume.lookup(dir, &stored).await?;
-    let is_published = |attr: &Attr| attr.kind == FileKind::File && attr.ino != Ino(0);
+    let is_published = |attr: &Attr| has_target(attr) && attr.ino != Ino(0);
     let file = value.map(|entry| entry.attr).filter(is_published);
     let value = file.map(|attr| Attr {
         ino: link_ino(attr.ino),
@@ -104,14 +108,17 @@ mod tests {
 
     #[test]
     fn a_listing_shows_links_under_their_names() {
-        let attr = |ino| Attr::new(Ino(ino), FileKind::File, 0);
+        let attr = |ino| Attr {
+            size: u64::from(ino != 9),
+            ..Attr::new(Ino(ino), FileKind::File, 0)
+        };
         let listing = |names: &[&'static str]| {
             let entries = names.iter().zip(5..);
             let entries = entries.map(|(name, ino)| (Name::new(*name).unwrap(), attr(ino)));
             Listing::new(attr(1), Ino(1), entries)
         };
         assert!(!listing(&[".rclonelink", "a"]).has_links());
-        let mut shown = listing(&["a", "a.rclonelink", "b.rclonelink", "c"]);
+        let mut shown = listing(&["a", "a.rclonelink", "b.rclonelink", "c", "empty.rclonelink"]);
         shown.shows_links = shown.has_links();
         let names = shown.entries(0).map(|entry| {
             let Listed {
@@ -126,6 +133,7 @@ mod tests {
             ("a.rclonelink", false, 6),
             ("b", true, 7),
             ("c", false, 8),
+            ("empty.rclonelink", false, 9),
         ];
         let want = want.map(|(name, link, ino)| (name.to_owned(), link, ino));
         assert_eq!(names.collect::<Vec<_>>(), want);

@@ -137,11 +137,11 @@ async fn keys_that_cannot_be_shown_are_listed_as_problems() {
     let cluster = Cluster::start(vec![("/", "never", odd)]).await;
     assert_eq!(
         cluster.names("/").await,
-        ["a", "dots", "full", "marker", "ok", "x"]
+        ["a", "a@forebay@", "dots", "full", "marker", "ok", "x"]
     );
     assert!(
         cluster.resolve("/a").await.unwrap().directory,
-        "the directory hides the object"
+        "the directory keeps its name"
     );
     assert_eq!(cluster.names("/a").await, ["b"]);
     assert_eq!(cluster.names("/dots").await, ["fine"]);
@@ -150,7 +150,7 @@ async fn keys_that_cannot_be_shown_are_listed_as_problems() {
     assert_eq!(cluster.names("/x").await, [""; 0]);
     let mut problems: Vec<String> = cluster.problems().await.into_iter().map(|p| p.0).collect();
     problems.sort();
-    let mut want = vec!["a", "/", "x//", "dots/../", &long, "full/"];
+    let mut want = vec!["/", "x//", "dots/../", &long, "full/"];
     want.sort_unstable();
     assert_eq!(problems, want);
     // Comparing again neither forgets nor doubles them, and keeps the directory's inode.

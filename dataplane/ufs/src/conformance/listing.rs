@@ -10,7 +10,7 @@ use crate::{
     under_store::{Depth, KeyRange, ListPage, Object, PageQuery, UnderStore},
 };
 use bytes::Bytes;
-use forebay_types::Code;
+use forebay_types::{Code, escape::MARK};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -102,24 +102,24 @@ pub(super) async fn names(store: &dyn UnderStore, origin: &Origin<'_>, keys: Key
     }
     content.sort_unstable();
     let (objects, prefixes) = listed(store, "", Depth::Recursive).await?;
-    let got: Vec<_> = objects
+    let paths: Vec<_> = objects
         .iter()
         .map(|o| String::from_utf8_lossy(&o.key))
         .collect();
-    same(
-        &got,
-        &content,
-        "a recursive listing shows every key as it is",
-    )?;
+    let mut got: Vec<_> = paths.iter().map(|path| path.replace(MARK, "")).collect();
+    got.sort_unstable();
+    same(&got, &content, "a recursive listing shows every key")?;
     require(prefixes.is_empty(), "a recursive listing has no prefixes")?;
     let mut listings = vec!["", "dir/", "dir/sub/"];
     if keys >= Keys::Text {
-        listings.extend(["dots/", "/", "end/", "top/"]);
+        let lead = paths.iter().find(|path| path.ends_with("/lead"));
+        listings.extend(lead.and_then(|path| path.split_inclusive('/').next()));
+        listings.extend(["dots/", "end/", "top/"]);
     }
     for prefix in listings {
         // What a naive listing of the same keys would show.
         let mut below = BTreeMap::new();
-        for rest in content.iter().filter_map(|key| key.strip_prefix(prefix)) {
+        for rest in paths.iter().filter_map(|key| key.strip_prefix(prefix)) {
             match rest.find('/') {
                 Some(slash) => below.insert(format!("{prefix}{}", &rest[..=slash]), true),
                 None => below.insert(format!("{prefix}{rest}"), false),
@@ -157,8 +157,13 @@ pub(super) async fn names(store: &dyn UnderStore, origin: &Origin<'_>, keys: Key
         )?;
     }
     // Each key that is listed can be asked for and read, and is the same then.
-    for object in objects {
-        let key = String::from_utf8_lossy(&object.key);
+    for (object, path) in objects.iter().zip(&paths) {
+        if path.contains(&format!("{MARK}..")) {
+            let refused = store.stat(&object.key).await;
+            fails(refused, Code::PermissionDenied, "'..' leads nowhere")?;
+            continue;
+        }
+        let key = path.replace(MARK, "");
         let found = store.stat(&object.key).await?;
         same(
             &(&found.key, &found.fingerprint),

@@ -21,7 +21,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_types::{Code, Fingerprint, KeyForm};
+use forebay_types::{Code, Fingerprint, KeyForm, escape::is_escaped};
 use futures::{
     FutureExt as _, StreamExt as _, TryFutureExt as _, future::BoxFuture, stream::BoxStream,
 };
@@ -93,9 +93,18 @@ fn relative(bucket: &Bucket, prefix: &[u8], depth: Depth, mut page: Page) -> Res
     })
 }
 
+/// An object under the path by which it was asked for.
+fn named(path: &[u8], object: Object) -> Object {
+    let key = Bytes::copy_from_slice(path);
+    Object { key, ..object }
+}
+
 /// See [`KeyRange::odd`].
 fn odd_keys(page: &ListPage) -> ListPage {
-    let is_odd = |key: &[u8]| KeyForm::of(key) == KeyForm::Odd;
+    let is_odd = |key: &[u8]| {
+        let mut names = key.split_inclusive(|byte| *byte == b'/');
+        is_escaped(key) || names.any(|name| KeyForm::of(name) == KeyForm::Odd)
+    };
     let mut keys: Vec<&Bytes> = page.objects.iter().map(|object| &object.key).collect();
     keys.extend(&page.prefixes);
     keys.sort();
@@ -104,7 +113,9 @@ fn odd_keys(page: &ListPage) -> ListPage {
         let next = keys.partition_point(|key| ***key < *directory);
         let is_file = object.fingerprint.size > 0 && !object.key.ends_with(b"/");
         // At the end of the page, the directory may be on the next one.
-        is_file && keys.get(next).is_none_or(|key| key.starts_with(&directory))
+        is_file
+            && KeyForm::of(&object.key) == KeyForm::Path
+            && keys.get(next).is_none_or(|key| key.starts_with(&directory))
     };
     let objects = page.objects.iter();
     ListPage {
@@ -260,20 +271,21 @@ impl UnderStore for ObjectStore {
     async fn head(&self, key: &[u8]) -> Result<Option<Object>> {
         match self.bucket.stat(&self.bucket.locate(key).await?).await {
             Err(error) if error.code == Code::NotFound => Ok(None),
-            found => found.map(Some),
+            found => Ok(Some(named(key, found?))),
         }
     }
 
-    async fn stat(&self, key: &[u8]) -> Result<Object> {
-        let key = self.bucket.locate(key).await?;
-        match self.bucket.stat(&key).await {
+    async fn stat(&self, path: &[u8]) -> Result<Object> {
+        let key = self.bucket.locate(path).await?;
+        let found = match self.bucket.stat(&key).await {
             // A response to HEAD has no body to distinguish a missing object from a gateway without its
             // backend; a listing does.
             Err(missing) if missing.code == Code::NotFound => {
                 self.bucket.listed(&key).await?.ok_or(missing)
             }
             result => result,
-        }
+        };
+        Ok(named(path, found?))
     }
 
     async fn has_directory(&self, prefix: &[u8]) -> Result<bool> {

@@ -180,7 +180,12 @@ impl StoreWriter for ObjectStore {
         let name = key
             .rsplit(|byte| *byte == b'/')
             .find(|name| !name.is_empty());
-        if name.is_some_and(is_escaped) {
+        // A listing gives these names to their keys, whatever else the directory has.
+        let is_stable = |name: &[u8]| match name.strip_prefix(MARK.as_bytes()) {
+            Some(b"") => key.ends_with(b"/"),
+            rest => rest == Some(b"."),
+        };
+        if name.is_some_and(|name| is_escaped(name) && !is_stable(name)) {
             let text = format!(
                 "cannot create '{}': {MARK} in a name stands for a key that is no path: use another name",
                 String::from_utf8_lossy(key).escape_debug()

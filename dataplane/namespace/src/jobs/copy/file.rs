@@ -10,7 +10,7 @@ use crate::{
     change::{Claim, Intent, Remove},
     error::{Error, Result},
     jobs::Context,
-    stores::check_key,
+    stores::check_copied_key,
 };
 use forebay_proto::v1::CopyTask;
 use forebay_types::{Code, FileKind, FileRef, Fingerprint, Op};
@@ -57,7 +57,7 @@ impl FileCopier<'_> {
             .file(to.dir, name)?
             .map(|file| file.fingerprint);
         if !to.spec.is_scratch() {
-            check_key(&*context.mounts.store(to.mount)?, &key)?;
+            check_copied_key(&*context.mounts.store(to.mount)?, &key)?;
         }
         if let Some((mount, anchor)) = &self.guards.anchor {
             anchor

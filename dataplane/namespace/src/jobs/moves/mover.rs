@@ -9,7 +9,7 @@ use crate::{
     error::{Error, Result},
     jobs::copy::crew::{Crew, stored},
     paths::segments,
-    stores::check_key,
+    stores::check_copied_key,
 };
 use bytes::Bytes;
 use forebay_meta::{Command, Relocate, Relocation, RelocationState};
@@ -268,7 +268,7 @@ impl Mover<'_> {
 
     async fn copy(&self, subject: &Subject, replaces: Option<Fingerprint>) -> Result<()> {
         let target = self.route.target()?;
-        check_key(&*target, &subject.source.key)?;
+        check_copied_key(&*target, &subject.source.key)?;
         self.require_unlinked(&subject.source.key).await?;
         self.anchor.require_mounted(&*target).await?;
         let (is_shown, is_new) = (self.route.policy.to == Side::Primary, replaces.is_none());
