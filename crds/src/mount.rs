@@ -96,17 +96,17 @@ pub struct Mount {
 }
 
 // The values are not `on` and `off`, which `kubectl` reads as booleans.
-/// Where listings, missing names and markers are those of the store at the time of the call. Defaults to `auto`: at gateways
-/// and in table directories, unless `sync` or `options.syncRequests` is set.
+/// What the store is asked for at each call. Defaults to `auto`: listings, and at gateways and in table directories also missing
+/// names and markers. With `sync: never`, it is nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(inline)]
 pub enum Strict {
-    /// At gateways, and in table directories.
+    /// Listings, and at gateways and in table directories also missing names and markers.
     Auto,
-    /// In the whole mount.
+    /// All of these in the whole mount.
     Everywhere,
-    /// Nowhere.
+    /// Nothing.
     Nowhere,
 }
 

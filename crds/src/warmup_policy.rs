@@ -97,6 +97,13 @@ pub struct WarmupPolicySpec {
     #[x_kube(validation = Rule::new("self.matches('^[^/]+(/[^/]+)*$') && !self.matches('(^|/)[.][.]?(/|$)')")
         .message("must be a path relative to the root of the Dataset, without . and .., such as lists/hot.txt"))]
     pub file_list: Option<String>,
+    /// Starts each run only when the store has this file, such as `day=31/_SUCCESS`, relative to the root of the Dataset.
+    /// Defaults to starting at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 1024))]
+    #[x_kube(validation = Rule::new("self.matches('^[^/]+(/[^/]+)*$') && !self.matches('(^|/)[.][.]?(/|$)')")
+        .message("must be a path relative to the root of the Dataset, without . and .., such as day=31/_SUCCESS"))]
+    pub wait_for: Option<String>,
     /// Loads only files that were modified within this time before the run, such as `14d` or `12h`.
     /// Defaults to files of any age.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -123,7 +130,7 @@ pub struct WarmupPolicySpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<WarmupLimits>,
     /// How long a pod with the scheduling gate `forebay.io/warmup` waits for this policy at most, counted from its
-    /// creation. Defaults to `1h`.
+    /// creation. Defaults to `1h`, and to no limit with `waitFor`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gate_timeout: Option<Duration>,
 }
@@ -229,6 +236,9 @@ pub struct WarmupPolicyStatus {
     /// Time at which a run last completed with all files loaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_success_time: Option<Time>,
+    /// All files that the store had at this time were loaded. Pods that were created before it may pass their gate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loaded_as_of: Option<Time>,
     /// Time of the next scheduled run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_run_time: Option<Time>,

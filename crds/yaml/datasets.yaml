@@ -714,8 +714,8 @@ spec:
                             rule: self.matches('^[A-Za-z0-9._-]+$')
                         symlinks:
                           description: >-
-                            With `show`, read-only mounts list a symbolic link as `NAME` instead of the
-                            file `NAME.rclonelink`. Defaults to `files`. Only for s3, gs, az, hdfs and pvc.
+                            With `files`, read-only mounts list the file `NAME.rclonelink` instead of the
+                            symbolic link `NAME`. Defaults to `show`. Only for s3, gs, az, hdfs and pvc.
                           enum:
                           - files
                           - show
@@ -729,8 +729,8 @@ spec:
                         syncTimeout:
                           description: >-
                             Maximum time to compare cached metadata with the store; after that, cached
-                            metadata is served, or an error if `sync` is `always`. Defaults to `5s`. Only for s3,
-                            gs, az and hdfs.
+                            metadata is served, or an error if `sync` is `always`. Listings and other strict
+                            calls wait six times as long. Defaults to `5s`. Only for s3, gs, az and hdfs.
                           maxLength: 1024
                           type: string
                           x-kubernetes-validations:
@@ -1042,8 +1042,8 @@ spec:
                                 rule: self.matches('^[A-Za-z0-9._-]+$')
                             symlinks:
                               description: >-
-                                With `show`, read-only mounts list a symbolic link as `NAME` instead of the
-                                file `NAME.rclonelink`. Defaults to `files`. Only for s3, gs, az, hdfs and pvc.
+                                With `files`, read-only mounts list the file `NAME.rclonelink` instead of the
+                                symbolic link `NAME`. Defaults to `show`. Only for s3, gs, az, hdfs and pvc.
                               enum:
                               - files
                               - show
@@ -1057,8 +1057,8 @@ spec:
                             syncTimeout:
                               description: >-
                                 Maximum time to compare cached metadata with the store; after that, cached
-                                metadata is served, or an error if `sync` is `always`. Defaults to `5s`. Only for s3,
-                                gs, az and hdfs.
+                                metadata is served, or an error if `sync` is `always`. Listings and other strict
+                                calls wait six times as long. Defaults to `5s`. Only for s3, gs, az and hdfs.
                               maxLength: 1024
                               type: string
                               x-kubernetes-validations:
@@ -1162,7 +1162,7 @@ spec:
                       - name
                       type: object
                     strict:
-                      description: "Where listings, missing names and markers are those of the store at the time of the call. Defaults to `auto`: at gateways and in table directories, unless `sync` or `options.syncRequests` is set."
+                      description: "What the store is asked for at each call. Defaults to `auto`: listings, and at gateways and in table directories also missing names and markers. With `sync: never`, it is nothing."
                       enum:
                       - auto
                       - everywhere

@@ -96,7 +96,8 @@ spec:
               gateTimeout:
                 description: >-
                   How long a pod with the scheduling gate `forebay.io/warmup` waits for this
-                  policy at most, counted from its creation. Defaults to `1h`.
+                  policy at most, counted from its creation. Defaults to `1h`, and to no limit with
+                  `waitFor`.
                 maxLength: 40
                 type: string
                 x-kubernetes-validations:
@@ -196,6 +197,18 @@ spec:
                 required:
                 - cron
                 type: object
+              waitFor:
+                description: >-
+                  Starts each run only when the store has this file, such as `day=31/_SUCCESS`,
+                  relative to the root of the Dataset. Defaults to starting at once.
+                maxLength: 1024
+                minLength: 1
+                type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be a path relative to the root of the Dataset, without . and .., such as
+                    day=31/_SUCCESS
+                  rule: self.matches('^[^/]+(/[^/]+)*$') && !self.matches('(^|/)[.][.]?(/|$)')
             required:
             - datasetRef
             type: object
@@ -257,6 +270,12 @@ spec:
                 x-kubernetes-list-type: map
               lastSuccessTime:
                 description: Time at which a run last completed with all files loaded.
+                format: date-time
+                type: string
+              loadedAsOf:
+                description: >-
+                  All files that the store had at this time were loaded. Pods that were created
+                  before it may pass their gate.
                 format: date-time
                 type: string
               nextRunTime:

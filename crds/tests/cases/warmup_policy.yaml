@@ -75,3 +75,6 @@ spec: {fileList: lists/.hot.txt, follow: true}
 ---
 refused: "spec.fileList: must be a path relative to the root of the Dataset, without . and .., such as lists/hot.txt"
 spec: {fileList: ../other/hot.txt}
+---
+refused: "spec.waitFor: must be a path relative to the root of the Dataset, without . and .., such as day=31/_SUCCESS"
+spec: {waitFor: /day=31/_SUCCESS}

@@ -161,6 +161,7 @@ fn a_warm_up() {
         summary: Some(WarmupPolicySummary::of(&run, &time())),
         run: Some(run),
         last_success_time: Some(time()),
+        loaded_as_of: Some(time()),
         next_run_time: Some(time()),
         waiting_pods: Some(2),
     };

@@ -19,15 +19,17 @@ use probe::probe;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
     sync::Notify,
-    time::{Instant, sleep, timeout, timeout_at},
+    time::{Instant, sleep, timeout},
 };
 
 mod access;
 mod fixed;
+mod health;
 mod identity;
 mod opening;
 mod probe;
 
+pub use health::Health;
 pub use opening::{Unreachable, open};
 
 /// Opens the under store of a mount; tests provide their own.
@@ -36,10 +38,6 @@ pub type OpenUnderStore =
 
 /// Timeout of the probe of an under store before it is mounted.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Timeout of the health check of a mounted under store …
-const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
-/// … and the pause between its attempts after transient errors.
-const HEALTH_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a delayed mount of the configuration is tried again.
 const DELAYED_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -63,8 +61,8 @@ pub struct Mounts {
     /// There is one master. Several may have different endpoints in their environments.
     is_alone: bool,
     stores: Mutex<BTreeMap<MountId, OpenStore>>,
-    /// When a store last passed a health check.
-    healthy: Mutex<BTreeMap<MountId, Instant>>,
+    /// When a store last passed a health check, and what that has found.
+    healthy: Mutex<BTreeMap<MountId, (Instant, Health)>>,
 }
 
 /// A store with the settings that it was opened with.
@@ -287,6 +285,7 @@ impl Mounts {
         let unreachable = Unreachable::fail_unless_resolved(spec.commit().is_some());
         let opened = open_stores(specs, &self.open, unreachable, !is_checked).await?;
         for Opened { spec, store, .. } in opened {
+            self.require_objects(&spec, store.as_deref()).await?;
             // After the probe: a mount that fails anyway must not end the time in which a rollback works.
             let fixed = self
                 .with_commit(spec.clone(), store.as_deref(), &before.commit)
@@ -314,48 +313,6 @@ impl Mounts {
         self.stores.lock().remove(&mount);
         self.doubt(mount);
         Ok(())
-    }
-
-    /// Makes the next health check of a mount ask its store.
-    pub(crate) fn doubt(&self, mount: MountId) {
-        self.healthy.lock().remove(&mount);
-    }
-
-    /// Checks the under store of the mount at a path, unless it is frozen or passed within `max_age`. The inner result is that of the store.
-    pub async fn check_health(
-        &self,
-        path: &str,
-        max_age: Duration,
-    ) -> Result<forebay_ufs::Result<()>> {
-        let (mount, row) = self.at(path).ok_or_else(|| nothing_at(path))?;
-        if row.spec.frozen().is_some() {
-            return Ok(Ok(()));
-        }
-        let store = self.store(mount)?;
-        let passed = self.healthy.lock().get(&mount).copied();
-        if passed.is_some_and(|passed| passed.elapsed() < max_age) {
-            return Ok(Ok(()));
-        }
-        self.doubt(mount);
-        let until = Instant::now() + HEALTH_TIMEOUT;
-        let mut last = timed_out(HEALTH_TIMEOUT);
-        loop {
-            match timeout_at(until, store.alive()).await {
-                Ok(Err(error)) if error.code.is_transient() => last = error,
-                Ok(Err(error)) => return Ok(Err(error)),
-                Ok(Ok(())) => {
-                    self.healthy.lock().insert(mount, Instant::now());
-                    return Ok(Ok(()));
-                }
-                Err(_) => return Ok(Err(last)),
-            }
-            if timeout_at(until, sleep(HEALTH_RETRY_INTERVAL))
-                .await
-                .is_err()
-            {
-                return Ok(Err(last));
-            }
-        }
     }
 
     /// The under store of a mount.

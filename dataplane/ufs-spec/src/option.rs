@@ -55,7 +55,7 @@ pub const SYNC_TIMEOUT: StoreOption = StoreOption::new(
     "sync_timeout",
     ValueType::Duration,
     DefaultValue::Value("5s"),
-    "Maximum time to compare cached metadata with the store; after that, cached metadata is served, or an error if `sync` is `always`",
+    "Maximum time to compare cached metadata with the store; after that, cached metadata is served, or an error if `sync` is `always`. Listings and other strict calls wait six times as long",
 );
 
 pub(crate) const IDLE_TIMEOUT: StoreOption = StoreOption::new(

@@ -614,8 +614,8 @@ spec:
                               rule: self.matches('^[A-Za-z0-9._-]+$')
                           symlinks:
                             description: >-
-                              With `show`, read-only mounts list a symbolic link as `NAME` instead of the
-                              file `NAME.rclonelink`. Defaults to `files`. Only for s3, gs, az, hdfs and pvc.
+                              With `files`, read-only mounts list the file `NAME.rclonelink` instead of the
+                              symbolic link `NAME`. Defaults to `show`. Only for s3, gs, az, hdfs and pvc.
                             enum:
                             - files
                             - show
@@ -629,8 +629,8 @@ spec:
                           syncTimeout:
                             description: >-
                               Maximum time to compare cached metadata with the store; after that, cached
-                              metadata is served, or an error if `sync` is `always`. Defaults to `5s`. Only for s3,
-                              gs, az and hdfs.
+                              metadata is served, or an error if `sync` is `always`. Listings and other strict
+                              calls wait six times as long. Defaults to `5s`. Only for s3, gs, az and hdfs.
                             maxLength: 1024
                             type: string
                             x-kubernetes-validations:
@@ -1124,8 +1124,8 @@ spec:
                               rule: self.matches('^[A-Za-z0-9._-]+$')
                           symlinks:
                             description: >-
-                              With `show`, read-only mounts list a symbolic link as `NAME` instead of the
-                              file `NAME.rclonelink`. Defaults to `files`. Only for s3, gs, az, hdfs and pvc.
+                              With `files`, read-only mounts list the file `NAME.rclonelink` instead of the
+                              symbolic link `NAME`. Defaults to `show`. Only for s3, gs, az, hdfs and pvc.
                             enum:
                             - files
                             - show
@@ -1139,8 +1139,8 @@ spec:
                           syncTimeout:
                             description: >-
                               Maximum time to compare cached metadata with the store; after that, cached
-                              metadata is served, or an error if `sync` is `always`. Defaults to `5s`. Only for s3,
-                              gs, az and hdfs.
+                              metadata is served, or an error if `sync` is `always`. Listings and other strict
+                              calls wait six times as long. Defaults to `5s`. Only for s3, gs, az and hdfs.
                             maxLength: 1024
                             type: string
                             x-kubernetes-validations:

@@ -170,7 +170,9 @@ impl WarmupController {
     ) -> Attempt {
         let (kind, made) = match call.clone() {
             Call::Start(request) => {
-                tracing::info!(policy = %key, run = request.run, "starting a run");
+                if !before.as_ref().is_some_and(|it| it.call.is_as(&call)) {
+                    tracing::info!(policy = %key, run = request.run, "starting a run");
+                }
                 let started = timeout(CALL, calls::start_warmup(masters, *request)).await;
                 ("start_warmup", started)
             }
@@ -189,8 +191,11 @@ impl WarmupController {
                 None
             }
             Err(error) => {
-                self.metrics.call(kind, reason(error.code).as_str());
-                tracing::warn!(policy = %key, %error, "{kind} has failed");
+                // The file of `waitFor` is missing, which the conditions say.
+                if error.code != Code::Busy {
+                    self.metrics.call(kind, reason(error.code).as_str());
+                    tracing::warn!(policy = %key, %error, "{kind} has failed");
+                }
                 let same = before.filter(|before| before.call.is_as(&call));
                 let failures = same
                     .and_then(|b| b.failed)

@@ -10,6 +10,7 @@ use crate::{
     plan::{
         dataset::mount::{Fault, reason},
         name::{Key, dataset_of},
+        reason::Reason,
         view::View,
     },
 };
@@ -138,7 +139,20 @@ async fn probe(masters: &MasterGroup, mount: &str) -> Option<Option<Fault>> {
         admin.probe_mount(request).await
     });
     let answer = timeout(ANSWER, asking).await.ok()?.ok()?.into_inner();
-    Some(answer.refusal.and_then(fault))
+    let empty = || {
+        let uri = masters.view().table.get(mount)?.uri.clone();
+        Some(Fault {
+            reason: Reason::NoObjects,
+            message: format!(
+                "'{uri}' has no objects: correct the URI, unless its files are yet to be stored"
+            ),
+        })
+    };
+    Some(if answer.is_empty {
+        empty()
+    } else {
+        answer.refusal.and_then(fault)
+    })
 }
 
 fn fault(refusal: v1::Refusal) -> Option<Fault> {

@@ -32,12 +32,12 @@ reasons! {
     Forbidden FreezeBroken Freezing GatewaysDown GatewaysStarting GroupsOverlap Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
     InvalidStorageClass InvalidTimeZone InvalidWarmup LimitReached
     MasterDiskFilling MastersDown MastersStarting MastersUnavailable MetadataLost ModeNotSupported
-    MountFailed Mounting MoveFailing NameInUse NoLeader NoNodes NoWorkers NotErased NotGranted NotReady OtherBackups
+    MountFailed Mounting MoveFailing NameInUse NoFiles NoLeader NoNodes NoObjects NoWorkers NotErased NotGranted NotReady OtherBackups
     PathInUse PodsCrashing PodsNotStarting PodsRefused PodsUnschedulable QuorumLost Readable Recovering RecoveryFailed Rejected RollingOut Running
     Scheduled SealFailed SealKeyInvalid SecondaryNotEmpty SecretNotFound SecretTooLarge SecretUnreadable Serving
     Settled StartFailed Starting StoreNotFound StoreUnreachable SubPathInvalid Succeeded SyncCostly TierFailed
     TokenNotIssued Unreadable UnsentFiles UpgradePending UploadsFailing VolumeExpansionFailed VolumeNotAdopted VolumeOutdated VolumePending VolumeReplaced Waiting
-    WaitingForWarmup WarmupComplete WarmupNotFound WarmupTimedOut
+    WaitingForFile WaitingForWarmup WarmupComplete WarmupNotFound WarmupTimedOut
     WebhookFailed WorkersDown WorkersStarting
 }
 
@@ -55,6 +55,7 @@ impl Reason {
                 | Reason::VolumePending
                 | Reason::VolumeReplaced
                 | Reason::Waiting
+                | Reason::WaitingForFile
                 | Reason::Running
                 | Reason::Starting
                 | Reason::Deleting

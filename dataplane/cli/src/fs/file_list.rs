@@ -123,6 +123,7 @@ pub(super) async fn follow(
     let mut stop = StopSignals::install()?;
     let name = warmup_name(&target.path, list);
     let request = StartWarmupRequest {
+        wait_for: bytes::Bytes::new(),
         name: name.clone(),
         run: forebay_vfs::now_ns().to_string(),
         spec: Some(WarmupSpec {

@@ -49,6 +49,7 @@ pub(crate) struct Load {
     pub(crate) context: JobContext,
     pub(crate) start: Resolved,
     pub(crate) filter: Filter,
+    pub(crate) unlisted: Unlisted,
     pub(crate) metadata_only: bool,
     pub(crate) copies: Copies,
     /// Pin all files, and not only those below a pin.
@@ -176,7 +177,7 @@ impl Load {
             self.context.namespace.clone(),
             self.start.clone(),
             self.filter.clone(),
-            Unlisted::Load,
+            self.unlisted,
             out,
         );
         tasks.spawn(walking);

@@ -17,7 +17,9 @@ use forebay_meta::WarmupSpec;
 use forebay_namespace::{
     error::{Error, Result},
     jobs::{copy, dirty::require_clean, freeze, refresh::refresh, volume},
+    mounts::Health,
     ports::Levels as _,
+    sync::Call,
 };
 use forebay_proto::{
     convert::{mount_to_wire, refusal, requested_mount},
@@ -79,7 +81,7 @@ impl Admin for AdminService {
     ) -> std::result::Result<Response<Self::LoadStream>, Status> {
         self.metrics.call("Load");
         let term = self.settled_term().await?;
-        let progress = load::start(&term, request.into_inner(), None).await?;
+        let progress = load::start(&term, request.into_inner(), None, Call::now()).await?;
         Ok(Response::new(progress.boxed()))
     }
 
@@ -387,13 +389,13 @@ impl Admin for AdminService {
         let request = request.into_inner();
         let max_age = std::time::Duration::from_secs(request.max_age_seconds.into());
         let term = self.leadership.term().await?;
-        let refused = term
-            .mounts
-            .check_health(&request.path, max_age)
-            .await?
-            .err();
-        let refusal = refused.map(|error| refusal(&Error::from(error).into()));
-        Ok(Response::new(v1::ProbeMountResponse { refusal }))
+        let checked = term.mounts.check_health(&request.path, max_age).await?;
+        Ok(Response::new(v1::ProbeMountResponse {
+            is_empty: matches!(checked, Ok(Health::Empty)),
+            refusal: checked
+                .err()
+                .map(|error| refusal(&Error::from(error).into())),
+        }))
     }
 
     async fn set_access_policy(
@@ -528,7 +530,12 @@ impl Admin for AdminService {
         request: Request<v1::StartWarmupRequest>,
     ) -> std::result::Result<Response<v1::StartWarmupResponse>, Status> {
         self.metrics.call("StartWarmup");
-        let v1::StartWarmupRequest { name, run, spec } = request.into_inner();
+        let v1::StartWarmupRequest {
+            name,
+            run,
+            spec,
+            wait_for,
+        } = request.into_inner();
         let spec = spec.unwrap_or_default();
         let follow = spec.follow;
         let list = Some(spec.file_list).filter(|path| !path.is_empty());
@@ -541,6 +548,9 @@ impl Admin for AdminService {
             bandwidth: spec.bandwidth,
         };
         let term = self.leadership.term().await?;
+        if !wait_for.is_empty() {
+            term.warmups.require_file(&wait_for).await?;
+        }
         term.warmups.start(name, run, spec, list, follow).await?;
         Ok(Response::new(v1::StartWarmupResponse {}))
     }

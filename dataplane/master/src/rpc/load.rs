@@ -6,7 +6,11 @@ use crate::{
 };
 use forebay_namespace::{
     error::{Error, Result},
-    jobs::{file_list::FileList, walk::Filter},
+    jobs::{
+        file_list::FileList,
+        walk::{Filter, Unlisted},
+    },
+    sync::Call,
 };
 use forebay_proto::{convert::code_of, v1};
 use forebay_types::Code;
@@ -22,12 +26,14 @@ pub(super) async fn start(
     term: &LeaderTerm,
     request: v1::LoadRequest,
     list: Option<FileList>,
+    call: Call,
 ) -> Result<Progress> {
     let mut filter = Filter::new(&request.include)?;
     filter.list = list.map(Arc::new);
     let load = Load {
         filter,
-        start: term.namespace.resolve(&request.path).await?,
+        start: term.namespace.resolve_strictly(&request.path).await?,
+        unlisted: Unlisted::Relist(call),
         metadata_only: request.metadata_only,
         copies: Copies::Some(1),
         pin: false,
@@ -47,6 +53,7 @@ pub(super) async fn start_listed(
     let first = messages.try_next().await?.unwrap_or_default();
     let incomplete = || Error::new(Code::InvalidArgument, "the request names no directory");
     let request = first.load.ok_or_else(incomplete)?;
+    let call = Call::now();
     let list = if first.list.is_empty() {
         let text = stream::iter([Ok(first.text)]).chain(messages.map_ok(|message| message.text));
         FileList::parse(&term.namespace, &request.path, text).await?
@@ -54,5 +61,5 @@ pub(super) async fn start_listed(
         let file = FileList::find(&term.namespace, &first.list).await?;
         FileList::read(&term.namespace, &request.path, &file).await?
     };
-    start(term, request, Some(list)).await
+    start(term, request, Some(list), call).await
 }

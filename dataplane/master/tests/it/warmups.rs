@@ -30,6 +30,7 @@ fn spec(path: &str, copies: u32, pin: bool) -> v1::WarmupSpec {
 
 async fn start(cluster: &Cluster, name: &str, run: &str, spec: v1::WarmupSpec) {
     let request = v1::StartWarmupRequest {
+        wait_for: bytes::Bytes::new(),
         name: name.to_owned(),
         run: run.to_owned(),
         spec: Some(spec),
@@ -216,6 +217,7 @@ async fn bad_globs_are_refused() {
         ..spec("/", 1, false)
     };
     let request = v1::StartWarmupRequest {
+        wait_for: bytes::Bytes::new(),
         name: "w".to_owned(),
         run: "1".to_owned(),
         spec: Some(spec),
@@ -373,5 +375,27 @@ async fn follow_finds_new_files_in_and_below_directories_that_it_has_seen() {
             == 2
     })
     .await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_run_waits_for_its_file_and_then_loads_what_the_store_has() {
+    let store = store(5);
+    let cluster = Cluster::start(vec![("/", "1h", Arc::new(store.clone()))]).await;
+    let _worker = workers(&cluster, 1..=1).await;
+    start(&cluster, "in", "1", spec("/", 1, false)).await;
+    assert_eq!(files(&ended(&cluster, "in").await.1), [5, 5, 0]);
+    let request = v1::StartWarmupRequest {
+        name: "in".to_owned(),
+        run: "2".to_owned(),
+        spec: Some(spec("/", 1, false)),
+        wait_for: "/new/_SUCCESS".into(),
+    };
+    store.put("d0/late", "late");
+    let refused = cluster.admin().start_warmup(request.clone()).await;
+    assert_eq!(code_of(&refused.unwrap_err()), Code::Busy);
+    store.put("new/_SUCCESS", "");
+    cluster.admin().start_warmup(request).await.unwrap();
+    assert_eq!(files(&ended(&cluster, "in").await.1), [7, 7, 0]);
     cluster.stop().await;
 }

@@ -1,6 +1,6 @@
 //! Lets the mounts of file systems use the modes and owners of their stores (decision 110).
 
-use super::{HEALTH_TIMEOUT, Mounts, opening::timed_out};
+use super::{Mounts, health::HEALTH_TIMEOUT, opening::timed_out};
 use crate::{
     error::Result,
     ports::{Journal, Levels},

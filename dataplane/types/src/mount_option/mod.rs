@@ -82,7 +82,7 @@ mount_options! {
         "Requests per minute with which `sync: auto` compares unchanged directories; changes in those then show up after up to an hour",
         of(Except(&["hf", "file", "pvc"]));
     STRICT = "strict", OneOf(&[STRICT_AUTO, STRICT_ON, STRICT_OFF]), Value(STRICT_AUTO),
-        "Where listings, missing names and markers are those of the store: `auto` at gateways and in table directories, `on` everywhere",
+        "What the store is asked for at each call. `auto`: listings, and at gateways and in tables also missing names and markers; `on`: those everywhere",
         of(CHANGING), not_in_datasets();
     MARKERS = "markers", Form("at most 16 globs such as `**/CURRENT;models/*/latest.json`"), Described("no further file"),
         "Files that are revalidated at each open, in any directory",
@@ -158,7 +158,7 @@ pub const LOCKS_CLUSTER: &str = "cluster";
 /// The value of [`READERS`] with which a reader keeps the version that it has opened.
 pub const READERS_SNAPSHOT: &str = "snapshot";
 
-/// The value of [`STRICT`] that applies it to gateways, and in mounts to table directories.
+/// The value of [`STRICT`] that applies it to listings, to gateways, and to table directories.
 pub const STRICT_AUTO: &str = "auto";
 
 /// The value of [`STRICT`] that applies it to all directories.

@@ -47,6 +47,7 @@ pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
         "read {read}, fetched {fetched}"
     );
     on_new_workers(trial)?;
+    super::input::run(trial, NAME)?;
     trial.delete(
         "default",
         &[

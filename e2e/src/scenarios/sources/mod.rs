@@ -2,6 +2,7 @@
 
 pub(super) mod frozen;
 pub(super) mod gate;
+mod input;
 pub(super) mod model;
 pub(super) mod share;
 

@@ -95,6 +95,7 @@ impl Cluster {
 
     fn warm_up(&self, name: &str, run: &str, spec: v1::WarmupSpec) {
         let request = v1::StartWarmupRequest {
+            wait_for: bytes::Bytes::new(),
             name: name.to_owned(),
             run: run.to_owned(),
             spec: Some(spec),

@@ -152,6 +152,7 @@ fn record_cluster() {
     };
     let (name, run_name, spec) = ("nightly".to_owned(), "1".to_owned(), Some(spec));
     let start = v1::StartWarmupRequest {
+        wait_for: bytes::Bytes::new(),
         name,
         run: run_name,
         spec,

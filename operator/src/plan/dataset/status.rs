@@ -174,7 +174,7 @@ pub fn costly_sync(
             }))
         })
         .sum();
-    (dollars > 1.0).then(|| format!("comparing names with the store costs about ${dollars:.0} a day: set strict to nowhere if no other program writes to its tables, give its mounts the option syncRequests, use events, or set sync to never"))
+    (dollars > 1.0).then(|| format!("comparing names with the store costs about ${dollars:.0} a day: set strict to nowhere if no other program writes to its store, give its mounts the option syncRequests, use events, or set sync to never"))
 }
 
 /// A message about a mount without files whose URI ends in a blank.

@@ -116,11 +116,7 @@ pub fn judge(
     let obstacles = policies(pod).filter_map(|key| match find(&key) {
         Some(policy) => obstacle(&policy, pod).map(|(reason, text)| {
             (
-                policy
-                    .spec
-                    .gate_timeout
-                    .as_ref()
-                    .map_or(DEFAULT_TIMEOUT, forebay_crds::Duration::length),
+                timeout(&policy),
                 reason,
                 format!("WarmupPolicy {}: {text}", key.name),
             )
@@ -154,8 +150,17 @@ pub fn judge(
     }
 }
 
-/// Why the present spec of a policy is not known to be loaded. A run verifies the cache at its end, so only one that has ended
-/// since the creation of the pod counts.
+/// A pod that starts without its cache is only slow, but one that starts without its input is wrong.
+fn timeout(policy: &WarmupPolicy) -> Duration {
+    match (&policy.spec.gate_timeout, &policy.spec.wait_for) {
+        (Some(limit), _) => limit.length(),
+        (None, Some(_)) => Duration::MAX,
+        (None, None) => DEFAULT_TIMEOUT,
+    }
+}
+
+/// Why the present spec of a policy is not known to be loaded. A run lists the store at its start, so only one that has started
+/// after the creation of the pod counts.
 fn obstacle(policy: &WarmupPolicy, pod: &ObservedPod) -> Option<(Reason, String)> {
     let waits = |text: &str| Some((Reason::WaitingForWarmup, text.to_owned()));
     let status = policy
@@ -164,16 +169,13 @@ fn obstacle(policy: &WarmupPolicy, pod: &ObservedPod) -> Option<(Reason, String)
         .filter(|it| it.observed_generation == policy.metadata.generation);
     let condition = |kind| status?.conditions.iter().find(|it| it.type_ == kind);
     let holds = |condition: &Condition| condition.status == "True";
-    let is_current = status.and_then(|it| it.run.as_ref()).is_some_and(|run| {
-        Some(run.generation) == policy.metadata.generation
-            && run.completion_time >= pod.creation_timestamp()
-    });
+    let loaded_as_of = status.and_then(|it| it.loaded_as_of.clone());
     match [READY, DEGRADED, COMPLETE].map(condition) {
         [Some(ready), ..] if !holds(ready) => waits(&ready.message),
         [_, Some(degraded), _] if holds(degraded) => {
             Some((Reason::FilesFailed, degraded.message.clone()))
         }
-        [.., Some(complete)] if holds(complete) && is_current => None,
+        _ if loaded_as_of > pod.creation_timestamp() => None,
         [.., Some(complete)] if !holds(complete) && !complete.message.is_empty() => {
             waits(&complete.message)
         }
@@ -187,19 +189,22 @@ mod tests {
     use serde_json::{from_value, json};
 
     fn policy(key: &Key) -> Option<Arc<WarmupPolicy>> {
-        let (complete, run) = match key.name.as_str() {
-            "done" | "earlier" => ("True", 2),
-            "edited" => ("True", 1),
-            "running" => ("False", 2),
+        let (complete, generation, loaded_as_of) = match key.name.as_str() {
+            "done" => ("True", 2, Some(1)),
+            "repeating" => ("False", 2, Some(1)),
+            "earlier" => ("True", 2, Some(0)),
+            "edited" => ("True", 1, Some(1)),
+            "running" | "waiting" => ("False", 2, None),
             _ => return None,
         };
-        let time = Timestamp::UNIX_EPOCH;
-        let condition = json!({"type": COMPLETE, "status": complete, "reason": "", "message": "3 of 9", "lastTransitionTime": time});
-        let mut run = forebay_crds::RunStatus::started(run, from_value(json!(time)).unwrap());
-        let ended = time - Duration::from_secs(u64::from(key.name == "earlier"));
-        run.completion_time = from_value(json!(ended)).unwrap();
-        let status = json!({"observedGeneration": 2, "conditions": [condition], "run": run});
-        let spec = json!({"datasetRef": {"name": "d"}, "gateTimeout": "10m"});
+        let time = |second| Timestamp::from_second(second).unwrap();
+        let condition = json!({"type": COMPLETE, "status": complete, "reason": "", "message": "3 of 9", "lastTransitionTime": time(0)});
+        let status = json!({"observedGeneration": generation, "conditions": [condition], "loadedAsOf": loaded_as_of.map(time)});
+        let spec = if key.name == "waiting" {
+            json!({"datasetRef": {"name": "d"}, "waitFor": "_SUCCESS"})
+        } else {
+            json!({"datasetRef": {"name": "d"}, "gateTimeout": "10m"})
+        };
         Some(Arc::new(
             from_value(json!({"metadata": {"generation": 2}, "spec": spec, "status": status}))
                 .unwrap(),
@@ -211,6 +216,7 @@ mod tests {
         for (names, minute, minutes_left, reason) in [
             ("done", 0, None, Reason::WarmupComplete),
             ("done", 99, None, Reason::WarmupComplete),
+            ("repeating", 0, None, Reason::WarmupComplete),
             ("done, running", 4, Some(6), Reason::WaitingForWarmup),
             ("earlier", 0, Some(10), Reason::WaitingForWarmup),
             ("edited", 0, Some(10), Reason::WaitingForWarmup),
@@ -228,5 +234,12 @@ mod tests {
                 "{names}"
             );
         }
+    }
+
+    #[test]
+    fn a_pod_waits_for_its_input_without_a_limit() {
+        let pod = json!({"metadata": {"creationTimestamp": Timestamp::UNIX_EPOCH, "annotations": {GATE: "waiting"}}});
+        let verdict = judge(&from_value(pod).unwrap(), policy, Timestamp::MAX);
+        assert_eq!(verdict.reason, Reason::WaitingForWarmup);
     }
 }

@@ -16,7 +16,7 @@ use crate::plan::{
     view::Warmups,
     warmup::{
         observed::{Call, Masters, Observed, Run, whole_seconds},
-        status::{current, findings, is_success},
+        status::{current, findings, is_success, loaded_as_of},
     },
 };
 use forebay_crds::{Placement, WarmupPolicyStatus, WarmupPolicySummary};
@@ -28,6 +28,8 @@ use std::time::Duration;
 
 /// A policy is deleted even if the masters have failed to end its warm-up this many times.
 const REFUSALS: u32 = 5;
+/// How often the store is asked for the file of `waitFor`.
+const FILE_POLL: Duration = Duration::from_secs(5);
 /// Maximum requeue interval of a scheduled policy: the clock may be changed, and machines may
 /// sleep.
 const LOOK: Duration = Duration::from_mins(5);
@@ -85,8 +87,16 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         let attempt = observed.attempt.filter(|a| a.call.is_as(&call));
         match attempt.and_then(|a| Some((a, a.failed.as_ref()?))) {
             Some((attempt, (failures, error))) => {
-                trouble = Some((reason(error.code), error.message.clone()));
-                let retry = attempt.at + mount::BACKOFF.after(*failures);
+                let awaited = policy.spec.wait_for.as_ref();
+                let pause = if let Some(file) = awaited.filter(|_| error.code == Code::Busy) {
+                    let message = format!("waiting for the file {file}");
+                    trouble = Some((Reason::WaitingForFile, message));
+                    FILE_POLL
+                } else {
+                    trouble = Some((reason(error.code), error.message.clone()));
+                    mount::BACKOFF.after(*failures)
+                };
+                let retry = attempt.at + pause;
                 match left(retry, observed.now) {
                     Some(wait) => plan.requeue_after = Some(wait),
                     None => plan.call = Some(call),
@@ -122,6 +132,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
             .as_ref()
             .map(|run| WarmupPolicySummary::of(run, &seconds(observed.reported_at()))),
         last_success_time: success.or_else(|| before.and_then(|s| s.last_success_time.clone())),
+        loaded_as_of: loaded_as_of(observed),
         next_run_time: due.next.map(seconds),
         waiting_pods: None,
         run,
@@ -297,7 +308,14 @@ fn start(observed: &Observed<'_>, run: &Run) -> Call {
     let seconds = |time: Duration| time.as_millis().div_ceil(1000).max(1) as u64;
     let all = spec.include.iter().any(|glob| glob == "**");
     let limits = spec.limits.as_ref();
+    let absolute = |path: &Option<String>| {
+        let path = path
+            .as_ref()
+            .map(|path| format!("{}/{path}", root(&dataset)));
+        path.unwrap_or_default().into()
+    };
     Call::Start(Box::new(v1::StartWarmupRequest {
+        wait_for: absolute(&spec.wait_for),
         name: uid(policy),
         run: run.name(),
         spec: Some(v1::WarmupSpec {
@@ -318,9 +336,7 @@ fn start(observed: &Observed<'_>, run: &Run) -> Call {
             },
             pin: spec.pin,
             follow: spec.follow,
-            file_list: (spec.file_list.as_ref())
-                .map(|list| format!("{}/{list}", root(&dataset)).into())
-                .unwrap_or_default(),
+            file_list: absolute(&spec.file_list),
             bandwidth: limits
                 .and_then(|l| l.bandwidth.as_ref())
                 .map_or(0, forebay_crds::Quantity::bytes),

@@ -4,7 +4,10 @@ use crate::plan::{
     condition::{COMPLETE, DEGRADED, Finding, PROGRESSING, READY},
     name::{Key, root},
     reason::Reason,
-    warmup::observed::{Observed, Run, whole_seconds},
+    warmup::{
+        observed::{Observed, Run, whole_seconds},
+        repetition,
+    },
 };
 use forebay_crds::{ByteProgress, FailedFile, FileProgress, RunStatus};
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
@@ -16,9 +19,27 @@ pub(super) fn current(observed: &Observed<'_>) -> Option<RunStatus> {
         return Some(RunStatus::started(run.generation, Time(whole_seconds(at))));
     }
     let before = observed.policy.status.as_ref().and_then(|s| s.run.clone());
-    let Some(warmup) = observed.reported() else {
-        return before;
-    };
+    reported(observed).or(before)
+}
+
+/// The start of the last run that has loaded all files, as long as that says what is cached.
+pub(super) fn loaded_as_of(observed: &Observed<'_>) -> Option<Time> {
+    if repetition::is_outdated(observed) {
+        return None;
+    }
+    let is_of_spec = |run: &RunStatus| run.generation == observed.generation();
+    let ended = reported(observed).filter(|run| run.completion_time.is_some() && is_of_spec(run));
+    if let Some(run) = ended {
+        return is_success(&run).then_some(run.start_time);
+    }
+    let before = observed.policy.status.as_ref()?;
+    let is_current = before.observed_generation == observed.policy.metadata.generation;
+    before.loaded_as_of.clone().filter(|_| is_current)
+}
+
+/// The last run that the masters report.
+fn reported(observed: &Observed<'_>) -> Option<RunStatus> {
+    let warmup = observed.reported()?;
     let generation = Run::parse(&warmup.run).map_or(0, |run| run.generation);
     let mut run = RunStatus::started(generation, Time(whole_seconds(warmup.started)));
     let progress = &warmup.progress;
@@ -51,10 +72,11 @@ pub(super) fn current(observed: &Observed<'_>) -> Option<RunStatus> {
     Some(run)
 }
 
-/// Whether all files were loaded.
+/// Whether there were files, and all were loaded.
 pub(super) fn is_success(run: &RunStatus) -> bool {
     run.completion_time.is_some()
         && run.listed
+        && run.files.total > 0
         && run.files.failed == 0
         && run.files.done == run.files.total
 }
@@ -120,6 +142,11 @@ pub(super) fn findings(
         Some(run) if run.files.failed > 0 => {
             Finding::no(COMPLETE, Reason::FilesFailed, failed(run))
         }
+        Some(run) if run.files.total == 0 => Finding::no(
+            COMPLETE,
+            Reason::NoFiles,
+            "the run has found no file: check the URIs of the Dataset and include, or set waitFor if the files are yet to be stored",
+        ),
         Some(run) => Finding::no(
             COMPLETE,
             Reason::Incomplete,

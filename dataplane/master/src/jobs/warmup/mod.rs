@@ -11,15 +11,17 @@ use bytes::Bytes;
 use follow::Follow;
 use forebay_meta::{Command, Following, Warmup, WarmupEnd, WarmupSpec};
 use forebay_namespace::{
-    error::Result,
+    error::{Error, Result},
     jobs::{
+        file_list::find_now,
         table::{Kind, Spec},
-        walk::Filter,
+        walk::{Filter, Unlisted},
     },
     paths::segments,
     ports::Journal as _,
 };
 use forebay_proto::v1::{self, warmups_response};
+use forebay_types::Code;
 use list::LastRead;
 use parking_lot::Mutex;
 use pins::Unpin;
@@ -84,6 +86,16 @@ impl Warmups {
             }
         };
         self.record([start].into_iter().chain(following)).await
+    }
+
+    /// `Busy`: the store has no file at this absolute path yet.
+    pub(crate) async fn require_file(&self, path: &[u8]) -> Result<()> {
+        match find_now(&self.context.namespace, path).await {
+            Err(error) if error.code == Code::NotFound => {
+                Err(Error::new(Code::Busy, error.message))
+            }
+            found => found.map(drop),
+        }
     }
 
     /// Removes a warm-up and, in the background, its pins.
@@ -192,6 +204,7 @@ impl Subject {
             context: self.context().clone(),
             start: self.context().namespace.resolve(&spec.path).await?,
             filter,
+            unlisted: Unlisted::Load,
             metadata_only: false,
             copies: match spec.copies {
                 0 => Copies::All,

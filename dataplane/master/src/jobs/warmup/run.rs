@@ -8,9 +8,10 @@ use forebay_namespace::{
     jobs::{
         table::{Job, Work},
         trail::Trail,
-        walk::Filter,
+        walk::{Filter, Unlisted},
     },
     ports::Journal as _,
+    sync::Call,
 };
 use forebay_proto::v1;
 use std::{convert::Infallible, sync::Arc, time::Duration};
@@ -122,6 +123,7 @@ impl Run {
         let row = &self.0.row;
         let mut load = self.0.load(selection(&row.spec, row.started_ns)?).await?;
         job.restart();
+        load.unlisted = Unlisted::Relist(Call::now().required_by("a warm-up"));
         load.filter.list = self.0.list().await?;
         let start = self
             .0

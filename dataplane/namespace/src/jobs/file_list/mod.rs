@@ -52,20 +52,23 @@ fn path_of(directories: &[Name], name: &[u8]) -> Vec<u8> {
     directories.chain([name]).collect::<Vec<_>>().concat()
 }
 
+/// The file at an absolute path. The store is asked, unless its mount has `sync=never`.
+pub async fn find_now(namespace: &Namespace, path: &[u8]) -> Result<FileRef> {
+    let mut names = crate::paths::segments(path)?;
+    let name = names.pop();
+    let dir = descend(namespace, Ino::ROOT, &names).await?;
+    let name = name.ok_or_else(|| Error::new(Code::IsDirectory, "it is a directory"))?;
+    if namespace.sync().follows_store(dir)? {
+        namespace.sync().compare_name(dir, &name).await?;
+    }
+    let attr = namespace.lookup(dir, &name).await?.0;
+    namespace.file(file_or_why(attr)?, false)
+}
+
 impl FileList {
-    /// The present version of the list at an absolute path. The store is asked, unless its mount has `sync=never`.
+    /// The present version of the list at an absolute path, as [`find_now`] gives it.
     pub async fn find(namespace: &Namespace, path: &[u8]) -> Result<FileRef> {
-        let mut names = crate::paths::segments(path)?;
-        let name = names.pop();
-        let found = async {
-            let dir = descend(namespace, Ino::ROOT, &names).await?;
-            let name = name.ok_or_else(|| Error::new(Code::IsDirectory, "it is a directory"))?;
-            if namespace.sync().follows_store(dir)? {
-                namespace.sync().compare_name(dir, &name).await?;
-            }
-            let attr = namespace.lookup(dir, &name).await?.0;
-            namespace.file(file_or_why(attr)?, false)
-        };
+        let found = find_now(namespace, path);
         let what = || {
             format!(
                 "cannot read the file list {}",

@@ -90,6 +90,7 @@ async fn warm_up(master: &str) -> anyhow::Result<Duration> {
     let addresses: forebay_types::Addresses = master.parse().map_err(anyhow::Error::msg)?;
     let mut admin = Master::new(&Dialer::new(), addresses).admin();
     let request = v1::StartWarmupRequest {
+        wait_for: bytes::Bytes::new(),
         name: "model".to_owned(),
         run: "1".to_owned(),
         spec: Some(v1::WarmupSpec {
