@@ -21,6 +21,7 @@ mod gateway;
 mod installed;
 mod killed;
 mod links;
+mod listings;
 mod locks;
 mod model;
 mod moving;

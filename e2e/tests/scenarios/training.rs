@@ -91,11 +91,8 @@ fn an_open_file_is_renamed_without_the_store() {
 }
 
 #[test]
-fn a_read_only_mount_resolves_links_and_lists_them_on_request() {
-    for (option, listed) in [
-        ("symlinks=files", "link.rclonelink"),
-        ("symlinks=show", "link"),
-    ] {
+fn a_read_only_mount_resolves_links_and_lists_them() {
+    for (option, listed) in [("symlinks=files", "link.rclonelink"), ("sync=auto", "link")] {
         let world = World::new();
         world.put_bytes("blob", b"{}");
         world.put_bytes("d/link.rclonelink", b"../blob");

@@ -37,7 +37,8 @@ fn moves_and_edits_fail_after_an_outdated_read_and_succeed_when_repeated() {
         for name in &names {
             store.put(name, b"old");
         }
-        let _local = store.mount();
+        // Otherwise `gzip` would get the new version, because it opens the directory first.
+        let _local = store.mount_with(&["--option", "strict=off"]);
         for (script, name) in scripts.iter().zip(&names) {
             assert_eq!(fs::read(store.world.at(name)).unwrap(), b"old");
             store.put(name, b"old, new");
@@ -49,6 +50,19 @@ fn moves_and_edits_fail_after_an_outdated_read_and_succeed_when_repeated() {
         assert_eq!(moved.unwrap(), b"old, new");
         await_object(&store, "f2", "edited, new");
         await_object(&store, "f4", "old, new, mine\n");
+    }
+}
+
+#[test]
+fn a_listing_does_not_count_as_having_seen_a_version() {
+    for store in stores() {
+        store.put("f", b"old");
+        let _local = store.mount();
+        assert_eq!(fs::read(store.world.at("f")).unwrap(), b"old");
+        store.put("f", b"old, new");
+        let script = r#"ls -l "${0%/*}"; rm "$0""#;
+        assert!(!succeeds(&store, script, "f"), "{store}");
+        store.assert_has("f", "old, new");
     }
 }
 

@@ -73,6 +73,11 @@ impl World {
         Some(object.content.bytes(0..object.content.size()).unwrap())
     }
 
+    /// Deletes all objects whose keys start with `prefix`.
+    pub(crate) fn delete(&self, prefix: &str) {
+        self.store.delete_all(BUCKET, prefix).unwrap();
+    }
+
     pub(crate) fn mount_point(&self) -> PathBuf {
         self.dir.path().join("mnt")
     }

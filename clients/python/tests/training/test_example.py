@@ -51,7 +51,7 @@ def train(rank, mounts, steps):
 
 @pytest.mark.parametrize("mode", ["back", "through"])
 def test_the_ranks_resume_within_an_epoch_on_each_others_nodes(start_cluster, bed, mode):
-    options = {"write": mode, "live": "logs/**", "links": "copy", "symlinks": "show"}
+    options = {"write": mode, "live": "logs/**", "links": "copy"}
     cluster = start_cluster(bed.directory("store"), nodes=2, **options)
     mounts = [cluster.mounts[0], cluster.mounts[1]]
     steps = []

@@ -142,7 +142,7 @@ fn a_dead_source_falls_back_to_listings_which_a_healthy_one_saves() {
     let [healthy, dead] = [(); 2].map(|()| {
         let (world, queue) = (World::new(), SqsServer::start());
         put(&world, "d/old", 1);
-        let local = world.local("1GiB", &["--option", &queue.option]);
+        let local = world.local("1GiB", &["-o", &queue.option, "-o", "strict=off"]);
         await_status(&local.mount_point, "state", "healthy", SOON);
         assert_eq!(tree(&local.mount_point).len(), 2);
         put(&world, "d/unreported", 1);

@@ -33,7 +33,13 @@ impl Hooked {
         let file = format!("--webhook-token-file={}", file.display());
         let local = world.local(
             "1GiB",
-            &["-o", "events=webhook", "--webhook-listen", &address, &file],
+            &[
+                "-oevents=webhook",
+                "-ostrict=off",
+                "--webhook-listen",
+                &address,
+                &file,
+            ],
         );
         let hooked = Hooked { local, address };
         assert_eq!(status(&world.mount_point())["state"], "waiting");

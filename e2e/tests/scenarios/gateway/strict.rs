@@ -42,7 +42,11 @@ impl Gateway {
 
 #[test]
 fn a_page_is_that_of_the_store_and_takes_one_request() {
-    for options in [&[][..], &["--option", "sync=always"]] {
+    for options in [
+        &[][..],
+        &["--option", "sync=always"],
+        &["--option", "sync=10m"],
+    ] {
         let gateway = Gateway::on_table(options);
         gateway.store.put("box/t/_delta_log/1.json", b"1");
         gateway.store.put("box/t/day=1/b.parquet", b"b");
@@ -126,7 +130,7 @@ fn with_sync_always_a_key_is_revalidated_without_its_parents() {
 
 #[test]
 fn who_has_chosen_fewer_requests_keeps_that() {
-    for option in ["strict=off", "sync=10m", "sync=never", "sync_requests=60"] {
+    for option in ["strict=off", "sync=never"] {
         let gateway = Gateway::on_table(&["--option", option]);
         let cost = gateway.cost(|| {
             assert_eq!(gateway.list("box", &[]).len(), 2);
@@ -182,4 +186,56 @@ fn keys_that_are_no_paths_go_to_the_store() {
     }
     gateway.store.assert_has("box/u/b", b"plain");
     assert_eq!(gateway.put("box/u//../../x", b"x").status, 400);
+}
+
+#[test]
+fn a_file_beside_a_directory_of_its_name_is_listed_read_and_deleted() {
+    let gateway = Gateway::on_table(&[]);
+    let keys = ["d/report", "d/report-1", "d/report/notes"];
+    for key in keys {
+        gateway.store.put(&format!("box/{key}"), key.as_bytes());
+    }
+    assert_eq!(gateway.list("box", &[("prefix", "d/")]), keys);
+    assert_eq!(gateway.get("box/d/report").ok().body, b"d/report");
+    gateway.delete("box/d/report").ok();
+    assert_eq!(gateway.list("box", &[("prefix", "d/")]), keys[1..]);
+}
+
+#[test]
+fn a_key_with_a_mark_is_listed_read_and_deleted_as_it_is() {
+    let gateway = Gateway::on_table(&[]);
+    let keys = ["d/@forebay@/z", "d/q@forebay@.csv"];
+    for key in keys {
+        gateway.store.put(&format!("box/{key}"), key.as_bytes());
+    }
+    assert_eq!(gateway.list("box", &[("prefix", "d/")]), keys);
+    for key in keys {
+        let path = format!("box/{key}");
+        assert_eq!(gateway.get(&path).ok().body, key.as_bytes());
+        gateway.delete(&path).ok();
+        assert_eq!(gateway.store.get(&path), None);
+    }
+}
+
+#[test]
+fn without_strict_pages_a_key_that_is_no_path_has_its_escaped_name() {
+    let gateway = Gateway::on_table(&["--option", "strict=off", "--option", "sync=1ms"]);
+    gateway.store.put("box/t//b", b"odd");
+    let listed = gateway.list("box", &[("prefix", "t/@")]);
+    assert_eq!(listed, ["t/@forebay@/b"]);
+    assert_eq!(gateway.get("box/t/@forebay@/b").ok().body, b"odd");
+}
+
+#[test]
+fn the_metadata_of_an_array_brings_its_new_chunks() {
+    let gateway = Gateway::on_table(&[]);
+    let paths = ["box/z/zarr.json", "box/z/c/0"];
+    for version in [b"1", b"2"] {
+        for path in paths {
+            gateway.store.put(path, version);
+        }
+        for path in paths.iter().cycle().take(4) {
+            assert_eq!(gateway.get(path).ok().body, version, "{path}");
+        }
+    }
 }

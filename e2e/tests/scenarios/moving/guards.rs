@@ -236,9 +236,10 @@ fn reports_rest_on_the_stores() {
         [0, 1]
     );
     assert_eq!(fs::read(top.join("v1")).unwrap(), b"v2");
-    cluster.new.put("odd/a//b", "hidden");
+    cluster.new.put("odd/a//b", "escaped");
     cluster.fs("sync /m");
-    cluster.refuses("cp /m/odd /d/", "no file has the key");
+    cluster.fs("cp /m/odd /d/");
+    assert_eq!(fs::read(top.join("odd/a/@forebay@/b")).unwrap(), b"escaped");
 }
 
 #[test]
@@ -356,4 +357,16 @@ fn nothing_is_deleted_through_a_link_within_the_store() {
     );
     assert!(top.join("v3/f").exists());
     fs::remove_dir_all(cluster.at("d/v3")).unwrap();
+}
+
+#[test]
+fn a_move_keeps_keys_that_are_no_paths() {
+    let cluster = Cluster::start(1);
+    let keys = ["a/./b", "c//d"];
+    for key in keys {
+        cluster.old.put(key, key);
+    }
+    cluster.mount_both(&[THROUGH, MIGRATE]);
+    cluster.fs("move /m");
+    assert_eq!(cluster.new.keys(), keys);
 }

@@ -64,3 +64,20 @@ fn a_writable_volume_creates_its_root_whenever_that_is_missing() {
     assert_eq!(node.world.stored("x/team/home/after").unwrap(), b"2");
     assert_eq!(names(&at), ["after"]);
 }
+
+#[test]
+fn a_listing_of_a_missing_root_asks_the_store() {
+    let node = Node::start();
+    node.world.put("x/other", 1, 1);
+    node.world.put_bytes("x/out/old", b"old");
+    let mut spec = node.spec("/ns/x", "x", &node.world.credentials.secret_key, "off", &[]);
+    spec.sync = SyncPolicy::Auto;
+    node.runtime.block_on(node.master.mount(&spec)).unwrap();
+    let whole = node.attach(&node.volume("1", "/ns/x")).unwrap();
+    let part = node.attach(&node.volume("2", "/ns/x/out")).unwrap();
+    node.world.delete("x/out/");
+    assert_eq!(names(&whole), ["other"]);
+    assert!(names(&part).is_empty());
+    node.world.put_bytes("x/out/new", b"new");
+    assert_eq!(names(&part), ["new"]);
+}
