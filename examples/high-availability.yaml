@@ -41,7 +41,7 @@ spec:
   - uri: s3://team-a-models
     options: {region: eu-central-1}
     auth: {secretRef: {name: models-s3}}
-    sync: 5m
+    sync: 5m        # for files that are opened by name; listings ask the store
   - path: /public/llama
     uri: gs://public-models/llama
     options: {anonymous: true}

@@ -15,4 +15,3 @@ spec:
   - uri: s3://team-a-models
     options: {region: eu-central-1}
     auth: {secretRef: {name: models-s3}}
-    sync: 5m

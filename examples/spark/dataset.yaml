@@ -7,5 +7,3 @@ spec:
   - uri: s3://bucket/events
     options: {endpoint: "http://minio.default:9000"}
     auth: {secretRef: {name: minio-credentials}}
-    # New files appear after one minute at the latest.
-    sync: 1m
