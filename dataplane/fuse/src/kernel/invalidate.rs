@@ -24,7 +24,10 @@ use std::{
     collections::{BTreeSet, VecDeque},
     fs::File,
     io,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     thread,
     time::Duration,
 };
@@ -53,7 +56,11 @@ const WAITING: usize = 64;
 
 /// Waits for invalidations. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Invalidations(mpsc::Sender<Job>);
+pub(crate) struct Invalidations {
+    jobs: mpsc::Sender<Job>,
+    /// The index of the journal up to which the kernel is known to have all changes.
+    flushed: Arc<AtomicU64>,
+}
 
 struct Job {
     /// A node whose page cache is outdated.
@@ -71,8 +78,16 @@ impl Invalidations {
             _done: done,
         };
         // Both fail only when the mount has ended.
-        let _ = self.0.send(job).await;
+        let _ = self.jobs.send(job).await;
         let _ = is_done.await;
+    }
+
+    /// As [`Invalidations::flush`] for the changes up to an index that the namespace has reported. Mostly, there are none.
+    pub(crate) async fn flush_up_to(&self, reported: u64) {
+        if reported == 0 || self.flushed.load(Ordering::Acquire) != reported {
+            self.flush(None).await;
+            self.flushed.store(reported, Ordering::Release);
+        }
     }
 }
 
@@ -109,7 +124,8 @@ pub(crate) fn start(
         }
         invalidator.run(received, &ended);
     })?;
-    Ok((Invalidations(jobs), thread))
+    let flushed = Arc::default();
+    Ok((Invalidations { jobs, flushed }, thread))
 }
 
 struct Invalidator {

@@ -79,7 +79,10 @@ impl Listing {
             ready: Vec::new().into_iter(),
             ahead: None,
         };
-        listing.read_ahead(after);
+        // A client that has the listing only wants it revalidated, and a read would wake another thread.
+        if !(request.strictly && limit == Some(1)) {
+            listing.read_ahead(after);
+        }
         Ok(listing)
     }
 

@@ -549,6 +549,11 @@ impl Namespace {
         self.view.invalidate_all();
     }
 
+    /// The index of the journal up to which all changes were sent to the receivers of [`Namespace::invalidations`]. 0: unknown.
+    pub fn reported(&self) -> u64 {
+        self.view.progress.reported()
+    }
+
     /// Changes from now on; a receiver that lags must treat it as [`Invalidation::All`].
     pub fn invalidations(&self) -> broadcast::Receiver<Invalidation> {
         self.view.invalidations()

@@ -53,7 +53,7 @@ impl Adapter {
                     }
                     // The kernel holds no lock on a directory while it opens that.
                     if dir.is_strict {
-                        invalidations.flush(None).await;
+                        invalidations.flush_up_to(fs.namespace().reported()).await;
                     }
                     let keep = if dir.keep_cache { fopen::KEEP_CACHE } else { 0 };
                     reply.value(&OpenOut::new(dir.handle, fopen::CACHE_DIR | keep));
