@@ -14,6 +14,7 @@ mod scale;
 mod scratch;
 mod start;
 mod stores;
+mod strict;
 mod usage;
 mod warmups;
 mod worker;
