@@ -138,6 +138,10 @@ $(if $(OTHER)$(AGAINST),,$(error name the other program, such as: AGAINST=$(LAST
 scripts/compare-masters $(or $(OTHER),$(AGAINST_PROGRAM)) $(MEASURED) $(BENCH)
 endef
 
+#: listings        find, git status and an import with a warm cache; BENCH="--only find"
+bench.listings.needs = $(FOR_PYTHON) tool-s3-clients
+bench.listings.run = $(MEASURE) $(S3_PYTHON) -B -m listings $(BENCH)
+
 #: events          the time from an event, or a write in another cluster, until mounts show it
 bench.events.needs = $(FOR_PYTHON)
 bench.events.run = $(MEASURE) python3 -B -m events $(BENCH)
