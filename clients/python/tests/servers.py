@@ -63,7 +63,7 @@ def serve_bucket():
 
 def _options(bucket, **others):
     endpoint = f"http://127.0.0.1:{bucket.port}"
-    options = {"endpoint": endpoint, "path_style": "true", "sync": "1h", **others}
+    options = {"endpoint": endpoint, "path_style": "true", "sync": "1h", "strict": "off"} | others
     return [f"{key}={value}" for key, value in options.items()]
 
 

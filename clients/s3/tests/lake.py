@@ -124,7 +124,12 @@ class Lake:
         self.store = client(Service(minio))
         self._proxy = bed.proxy(minio)
         self._uri = f"s3://{bucket}/{self.prefix}"
-        self._options = f"endpoint={self._proxy.endpoint}", "path_style=true", "sync=1h"
+        self._options = (
+            f"endpoint={self._proxy.endpoint}",
+            "path_style=true",
+            "sync=1h",
+            "strict=off",
+        )
         self.put(FIRST_KEY, b"")
 
     def serve(self, *options: str, writable: bool = True, name: str = "events") -> Gateway:

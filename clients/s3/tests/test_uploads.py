@@ -31,7 +31,13 @@ class Site:
         self.relay = relay
         self.store = client(Service(minio))
         self.bucket = new_bucket(self.store)
-        options = f"endpoint={relay.endpoint}", "path_style=true", "sync=1h", "write=through"
+        options = (
+            f"endpoint={relay.endpoint}",
+            "path_style=true",
+            "sync=1h",
+            "strict=off",
+            "write=through",
+        )
         self.gateway = bed.gateway({"events": f"s3://{self.bucket}"}, *options, claim="all")
         self.mount = bed.claims / "all/events"
         self.s3 = client(self.gateway)

@@ -1,7 +1,7 @@
 """A new bucket in MinIO, and routes to it: directly, and through Forebay with default options.
 
-`Lake` sets `sync=1h`, which turns strict metadata off. Here a gateway also serves the bucket under
-its own name, so that the absolute paths in a table's metadata are valid on both routes.
+`Lake` sets `strict=off`. Here a gateway also serves the bucket under its own name, so that the
+absolute paths in a table's metadata are valid on both routes.
 """
 
 import uuid

@@ -19,6 +19,7 @@ spec:
   mounts:
   - uri: s3://fresh/set
     sync: {}s
+    strict: nowhere
     options: {{endpoint: "http://minio.default:9000", pathStyle: true}}
     auth: {{secretRef: {{name: minio-credentials}}}}
 "#,

@@ -21,6 +21,7 @@ spec:
   mounts:
   - uri: s3://webhook/set
     sync: 12h
+    strict: nowhere
     options: {endpoint: "http://minio.default:9000"}
     auth: {secretRef: {name: minio-credentials}}
     events: {webhook: {secretRef: {name: webhook}}}

@@ -108,7 +108,7 @@ class Benchmark:
             else:
                 # Much faster to create and to delete than files.
                 os.link(first, f"{tree}/{directory:04}/part-{name:04}.parquet")
-        gateway = self.bed.gateway({"keys": tree}, "sync=1h")
+        gateway = self.bed.gateway({"keys": tree}, "sync=1h", "strict=off")
         memory: list[int] = []
 
         def rate(service: Service) -> float:
@@ -218,7 +218,7 @@ class Benchmark:
         return keys
 
     def _gateway(self, store: Service, *options: str) -> Gateway:
-        options += f"endpoint={store.endpoint}", "path_style=true", "sync=1h"
+        options += f"endpoint={store.endpoint}", "path_style=true", "sync=1h", "strict=off"
         return self.bed.gateway({"lake": "s3://lake"}, *options, cache="4GiB")
 
     def _start_versitygw(self) -> Service:

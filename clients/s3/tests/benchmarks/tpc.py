@@ -103,7 +103,7 @@ class Suite:
 
     def through_slow_store(self, prefix: str, *options: str, cache: str) -> dict[str, Source]:
         gateway, mount = (self.bed.proxy(self.minio.endpoint, STORE_DELAY_MS) for _ in range(2))
-        uri, options = f"s3://lake/{prefix}", (*options, "path_style=true", "sync=1h")
+        uri, options = f"s3://lake/{prefix}", (*options, "path_style=true", "sync=1h", "strict=off")
         served = self.bed.gateway(
             {prefix: uri}, f"endpoint={gateway.endpoint}", *options, cache=cache
         )

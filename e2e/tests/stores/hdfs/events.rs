@@ -42,7 +42,11 @@ fn changes_show_without_listings() {
         let command = Forebay::new("local")
             .unwrap()
             .env("FOREBAY_WEBHOOK_TOKEN", TOKEN);
-        let command = command.args(["--option=events=webhook", "--option=sync=12h"]);
+        let command = command.args([
+            "--option=events=webhook",
+            "--option=sync=12h",
+            "--option=strict=off",
+        ]);
         mount(
             command.arg(format!("--webhook-listen={webhook}")),
             &dir,
