@@ -11,7 +11,6 @@ use forebay_types::{
     Ino,
     strict::{Scope, Walker},
 };
-use futures::FutureExt as _;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use std::{convert::Infallible, sync::Arc, time::Duration};
@@ -40,7 +39,6 @@ impl Sync {
         let path: Vec<Ino> = levels.iter().rev().map(|(dir, _)| *dir).collect();
         let new = || Ok::<_, Infallible>(Arc::default());
         let Ok(history) = self.histories.0.get_or_insert_with(&walker.process, new);
-        let is_busy = history.lock().is_busy(call.since);
         let since = history.lock().visit(&path, walker, call.since);
         // A query must see every commit that has finished before it.
         let has_commits = levels.iter().flat_map(|(_, name)| name).any(is_log);
@@ -48,12 +46,7 @@ impl Sync {
             call.since = since;
             // Directories that were never listed are left to `walks`.
             if state.synced_ns.is_some() && !self.comparisons.is_listed_since(dir, since) {
-                let ahead = self.clone().list_ahead_of(history.clone(), path, call);
-                if is_busy {
-                    self.shutdown.spawn(ahead.map(drop));
-                } else {
-                    ahead.await?;
-                }
+                self.list_ahead_of(&history, &path, call).await?;
             }
         }
         let listed = self.relist(dir, call).await;
@@ -62,12 +55,12 @@ impl Sync {
     }
 
     async fn list_ahead_of(
-        self,
-        history: Arc<Mutex<History>>,
-        path: Vec<Ino>,
+        &self,
+        history: &Mutex<History>,
+        path: &[Ino],
         call: Call,
     ) -> Result<()> {
-        let ahead = history.lock().wait(&path, call.since);
+        let ahead = history.lock().wait(path, call.since);
         for top in ahead.trees {
             let started = Instant::now();
             let fits = self.fits(top, ahead.pages).await?;

@@ -15,8 +15,6 @@ use tokio::time::Instant;
 const MAX_AGE: Duration = Duration::from_secs(5);
 /// A longer pause between two listings ends a walk.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
-/// A process that works this long between two listings does not wait for a recursive one, which then runs beside it.
-const BUSY: Duration = Duration::from_millis(10);
 /// Directories that are remembered of a process.
 const REMEMBERED: usize = 16_384;
 /// Subdirectories that a process enters before their parent is listed recursively.
@@ -72,11 +70,6 @@ pub(super) struct Ahead {
 }
 
 impl History {
-    /// Whether the process has done other work since its last listing, as an import does.
-    pub(super) fn is_busy(&self, now: Instant) -> bool {
-        self.last.is_some_and(|last| now - last >= BUSY)
-    }
-
     /// Counts the listing of the last directory of `path`. Returns the moment after which a request to the store must have
     /// started to answer it. `None`: it is no part of a walk.
     pub(super) fn visit(&mut self, path: &[Ino], walker: Walker, now: Instant) -> Option<Instant> {
