@@ -10,7 +10,6 @@ use tokio::{
 /// The file `file`.
 const CONTENT: &str = "content";
 const LIST: &str = r#"<?xml version="1.0"?><ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Name>bucket</Name><Prefix></Prefix><KeyCount>1</KeyCount><MaxKeys>1000</MaxKeys><IsTruncated>false</IsTruncated><Contents><Key>file</Key><LastModified>2026-01-01T00:00:00.000Z</LastModified><ETag>&quot;e&quot;</ETag><Size>7</Size><StorageClass>STANDARD</StorageClass></Contents></ListBucketResult>"#;
-const EMPTY: &str = r#"<?xml version="1.0"?><ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Name>bucket</Name><Prefix></Prefix><KeyCount>0</KeyCount><MaxKeys>1</MaxKeys><IsTruncated>false</IsTruncated></ListBucketResult>"#;
 
 /// Bucket `bucket` for key id `good`. It dies with this, and all connections with it.
 pub(crate) struct Store {
@@ -73,7 +72,7 @@ async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
             ("403 Forbidden", error("AccessDenied"))
         } else if !target.starts_with("/bucket") {
             ("404 Not Found", error("NoSuchBucket"))
-        } else if target == "/bucket/file" {
+        } else if target.ends_with("/file") {
             let status = if ranged {
                 "206 Partial Content"
             } else {
@@ -81,7 +80,7 @@ async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
             };
             (status, CONTENT.to_owned())
         } else if target.contains("list-type") && target.contains("prefix=prefix") {
-            ("200 OK", EMPTY.to_owned())
+            ("200 OK", LIST.replace("<Key>", "<Key>prefix/"))
         } else if target.contains("list-type") {
             ("200 OK", LIST.to_owned())
         } else {
