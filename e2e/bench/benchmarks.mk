@@ -67,6 +67,13 @@ SELECTION = --rows="$(ROWS)" --scale=$(SCALE) $(BENCH)
 bench.nodes.needs = $(FOR_PYTHON) tool-s3-clients
 bench.nodes.run = $(MEASURE) $(S3_PYTHON) -B -m nodes $(SELECTION)
 
+#: everyday        tar, git, pip and SQLite in writable mounts; ROWS, SCALE, BENCH=--on=local-back
+bench.everyday.needs = $(FOR_PYTHON) tool-s3-clients tool-rclone
+define bench.everyday.run
+@scripts/install-deps programs
+$(MEASURE) $(S3_PYTHON) -B -m everyday $(SELECTION)
+endef
+
 #: training        how busy simulated accelerators stay; ROWS, SCALE, BENCH=--gigabytes=4
 bench.training.needs = $(FOR_PYTHON) tool-rclone training-env
 bench.training.run = $(MEASURE) $(TRAINING_ENV)/bin/python -B -m training $(SELECTION)
