@@ -112,6 +112,13 @@ impl<'a> Changing<'a> {
         }
     }
 
+    fn try_turn(self) -> Option<Turn<'a>> {
+        Some(Turn {
+            _alone: self.0.turn.try_lock().ok()?,
+            changing: self,
+        })
+    }
+
     /// Makes a change that calls the disk for so many `bytes`. It goes on when the caller gives up, so it has to include
     /// its change of the state.
     pub(super) async fn on_disk<T: Send + 'static>(
@@ -174,16 +181,29 @@ pub(crate) async fn in_turns<'a, F: Future>(
     act: impl FnOnce(Turns<'a>) -> F,
 ) -> F::Output {
     let guards: Vec<_> = drafts.iter().map(|draft| draft.guard()).collect();
-    // Always in the same order, to avoid deadlocks.
     drafts.sort_by_key(|draft| Arc::as_ptr(draft));
     drafts.dedup_by_key(|draft| Arc::as_ptr(draft));
-    let mut turns = Vec::with_capacity(drafts.len());
-    for draft in drafts {
-        turns.push(Changing(draft).turn().await);
-    }
-    let result = act(Turns(turns)).await;
+    let result = act(take_all(&drafts).await).await;
     for guard in guards {
         guard.end().await;
     }
     result
+}
+
+/// Has no turn while it waits for one: the upload of a marker keeps its turn until other drafts have had theirs.
+async fn take_all<'a>(drafts: &[&'a Arc<Draft>]) -> Turns<'a> {
+    let mut awaited: Option<Turn<'a>> = None;
+    loop {
+        let turns = drafts.iter().map(|draft| {
+            let own = awaited.take_if(|turn| Arc::ptr_eq(turn, draft));
+            own.or_else(|| Changing(draft).try_turn()).ok_or(draft)
+        });
+        match turns.collect() {
+            Ok(turns) => return Turns(turns),
+            Err(busy) => {
+                drop(awaited.take());
+                awaited = Some(Changing(busy).turn().await);
+            }
+        }
+    }
 }

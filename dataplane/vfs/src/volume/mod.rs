@@ -40,17 +40,29 @@
 //! A draft changes only within `Draft::change`, which then reports it to the [`Observer`](crate::Observer), and ends it if
 //! nobody needs it any more. `draft/guard.rs` has the types that enforce this.
 //!
-//! # Locks
+//! # The order of waits
 //!
-//! In the order in which they are taken. The first four are held across waits.
+//! Who holds something in this table waits only for what is below it.
 //!
-//! | lock | held while |
+//! | | held while |
 //! |---|---|
+//! | the kernel's locks of directories, and its one lock of renames between them | a call of a program is under way |
 //! | the opening of an id | a writer opens the file, or saves it at its end |
-//! | `turn` of a draft; several by address | it is committed or copied, or its name changes |
+//! | a request for a write lease | a draft is on its way into the directory |
+//! | `turn` of an empty draft | the worker holds its upload back until the data beside and below it is uploaded |
+//! | `turn` of any other draft | it is committed or copied, or its name changes |
 //! | `changing` of its content | shared by writes, exclusive while the content must stand still |
 //! | `reporting` | the worker learns of the dirty copy |
+//! | the leader's locks of keys, and its fence | it changes the store and the tree |
 //! | the table of drafts, then the state of one, then its room or its users | fields are read or set |
+//!
+//! Any draft can become empty, so turns have no fixed order. `in_turns` therefore takes several at once, or none.
+//!
+//! A *recall* goes against this order. A lookup, or a change of a directory, waits at the leader until other volumes have
+//! committed their files there. Their answer needs requests for leases and turns, but no lock of a kernel. The leader ends
+//! each recall after five seconds, which frees the turns that it kept, and the caller asks again.
+//!
+//! `tests/writing` runs two volumes under these locks, and requires that every call returns.
 //!
 //! # Crashes
 //!
