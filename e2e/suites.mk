@@ -219,13 +219,13 @@ fuzz: test-build
 	$(UNLIMITED) --tests --quiet -- --test-threads=1 --show-output fuzz_
 
 # Clusters under simulated faults (docs/internals/simulation.md): SEEDS=n seeds, FROM=n on, on all cores; or one SEED=n, told step
-# by step, under its own SCHEDULE or the one given. OF=raft, OF=stores or OF=tables runs one of the simulations.
+# by step, under its own SCHEDULE or the one given. OF=raft, stores, tables or writing runs one of the simulations.
 simulate: deps
 ifeq ($(filter-out raft,$(OF)),)
 	$(UNLIMITED) --lib sim::tests::simulate -- --ignored --exact --nocapture
 endif
 ifneq ($(OF),raft)
-	$(UNLIMITED) --test sim more_seeds_of_$(OF) -- --ignored --nocapture
+	$(UNLIMITED) --test sim --test writing more_seeds_of_$(OF) -- --ignored --nocapture
 endif
 
 # Reading, writing and kills with every optional feature of the kernel switched off, and then on Linux 5.10 (OLD_KERNEL=6.1) in QEMU.

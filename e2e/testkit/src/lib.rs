@@ -16,5 +16,6 @@ pub mod proc;
 pub mod process;
 pub mod report;
 pub mod s3;
+pub mod seeds;
 pub mod tls_cluster;
 mod wait;

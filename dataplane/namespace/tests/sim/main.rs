@@ -106,26 +106,6 @@ fn more_seeds_of_tables() {
 
 /// Runs the seeds that the environment names.
 fn run_more(of: &str, scenario: impl AsyncFn() -> Result<(), String>) {
-    let number = |name| {
-        std::env::var(name)
-            .ok()
-            .filter(|text| !text.is_empty())
-            .map(|text| {
-                text.parse::<u64>()
-                    .unwrap_or_else(|_| panic!("{name} must be a number"))
-            })
-    };
-    let first = number("SEED")
-        .or(number("FROM"))
-        .unwrap_or_else(|| fastrand::u32(..).into());
-    let seeds = number("SEED")
-        .map(|_| 1)
-        .or(number("SEEDS"))
-        .or(number("MINUTES").map(|_| u32::MAX.into()));
-    run(
-        of,
-        scenario,
-        first..first + seeds.unwrap_or(10_000),
-        number("MINUTES").map_or(Duration::MAX, Duration::from_mins),
-    );
+    let (seeds, limit) = forebay_testkit::seeds::asked_for(10_000);
+    run(of, scenario, seeds, limit);
 }

@@ -2,6 +2,7 @@
 
 use super::Op;
 use parking_lot::{Condvar, Mutex};
+use s3s::{S3ErrorCode, S3Response, S3Result};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -27,6 +28,8 @@ pub enum Effect {
     IgnoredConditions,
     /// A PUT succeeds, and stores other bytes of the same size.
     Corruption,
+    /// A PUT or DELETE takes effect, and is answered with `500 InternalError`.
+    LostAnswer,
     /// `404 NoSuchBucket`, as of a gateway that has just started.
     NoSuchBucket,
     /// `200 OK` with a document that is not an answer, as of a proxy.
@@ -111,10 +114,21 @@ pub(super) struct Struck {
     pub(super) refuses_conditions: bool,
     pub(super) ignores_conditions: bool,
     pub(super) corrupts: bool,
+    pub(super) loses_answer: bool,
     pub(super) delay: Duration,
     pub(super) hold: Option<Gate>,
     pub(super) hold_body: Option<(u64, Gate)>,
     pub(super) cut_body: Option<u64>,
+}
+
+impl Struck {
+    /// The response to a change that has been made.
+    pub(super) fn answer<T>(&self, output: T) -> S3Result<S3Response<T>> {
+        if self.loses_answer {
+            return Err(S3ErrorCode::InternalError.into());
+        }
+        Ok(S3Response::new(output))
+    }
 }
 
 /// Opens when a fault is lifted.
@@ -179,6 +193,7 @@ impl Faults {
                 Effect::NoConditions => struck.refuses_conditions = true,
                 Effect::IgnoredConditions => struck.ignores_conditions = true,
                 Effect::Corruption => struck.corrupts = true,
+                Effect::LostAnswer => struck.loses_answer = true,
                 Effect::Delay(delay) => struck.delay += delay,
                 Effect::Hold => struck.hold = Some(gate()),
                 Effect::HoldBody(after) => struck.hold_body = Some((after, gate())),

@@ -335,10 +335,10 @@ impl S3 for Service {
                 input.if_none_match.as_ref(),
             )?;
         }
-        Ok(S3Response::new(PutObjectOutput {
+        struck.answer(PutObjectOutput {
             e_tag: Some(self.store(object, content, input.metadata)?),
             ..PutObjectOutput::default()
-        }))
+        })
     }
 
     async fn copy_object(
@@ -346,7 +346,7 @@ impl S3 for Service {
         req: S3Request<CopyObjectInput>,
     ) -> S3Result<S3Response<CopyObjectOutput>> {
         let input = req.input;
-        self.admit(Op::Put, &input.key).await?;
+        let struck = self.admit(Op::Put, &input.key).await?;
         let CopySource::Bucket { bucket, key, .. } = input.copy_source else {
             return Err(S3ErrorCode::InvalidArgument.into());
         };
@@ -361,15 +361,16 @@ impl S3 for Service {
             self.uploads.metadata(&source.meta.etag)
         };
         let object = (input.bucket, input.key);
+        let _alone = self.replacing.lock();
         let etag = self.store(object, source.content, metadata)?;
         let copied = CopyObjectResult {
             e_tag: Some(etag),
             ..CopyObjectResult::default()
         };
-        Ok(S3Response::new(CopyObjectOutput {
+        struck.answer(CopyObjectOutput {
             copy_object_result: Some(copied),
             ..CopyObjectOutput::default()
-        }))
+        })
     }
 
     async fn create_multipart_upload(
@@ -520,9 +521,9 @@ impl S3 for Service {
         req: S3Request<DeleteObjectInput>,
     ) -> S3Result<S3Response<DeleteObjectOutput>> {
         let DeleteObjectInput { bucket, key, .. } = req.input;
-        self.admit(Op::Delete, &key).await?;
+        let struck = self.admit(Op::Delete, &key).await?;
         self.backend.delete(&bucket, &key).map_err(refusal)?;
-        Ok(S3Response::new(DeleteObjectOutput::default()))
+        struck.answer(DeleteObjectOutput::default())
     }
 
     async fn head_bucket(

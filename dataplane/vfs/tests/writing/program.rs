@@ -1,0 +1,268 @@
+//! What a seed decides: the mode of the mount, its troubles, and the calls of the programs. Pure.
+
+use fastrand::Rng;
+use std::{fmt, time::Duration};
+
+/// The programs of a round. They run at the same time, each in a directory of its own.
+#[derive(Clone, Copy)]
+struct Shape {
+    programs: usize,
+    /// Of a program on each node.
+    threads: usize,
+    /// Of a thread.
+    calls: usize,
+    /// Threads never pause, and use only names that all of them use.
+    is_crowded: bool,
+}
+
+/// Little is overwritten, so a loss shows.
+const SHORT: Shape = Shape {
+    programs: 96,
+    threads: 2,
+    calls: 4,
+    is_crowded: false,
+};
+/// Many calls wait for each other, so a cycle shows.
+const CROWDED: Shape = Shape {
+    programs: 6,
+    threads: 3,
+    calls: 100,
+    is_crowded: true,
+};
+
+/// Starts the paths that only one thread uses, and that no rename of a directory changes.
+pub(crate) const PRIVATE: &str = "private";
+pub(crate) const DIRECTORIES: [&str; 3] = ["p", "q", "r"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    Through,
+    Back,
+    Scratch,
+}
+
+/// What is killed while the programs run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Victim {
+    Leader,
+    /// Its successor knows nothing of its drafts.
+    FuseHost,
+    Worker,
+    /// A FUSE host and its worker, with the disk.
+    Node,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Caller {
+    Node(usize),
+    /// Uses the store directly.
+    Outside,
+}
+
+/// A file, in the directory of its program or in one of [`DIRECTORIES`] there.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct File {
+    pub(crate) dir: Option<&'static str>,
+    pub(crate) name: String,
+}
+
+impl File {
+    pub(crate) fn is_private(&self) -> bool {
+        self.name.starts_with(PRIVATE)
+    }
+}
+
+impl fmt::Debug for File {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.dir {
+            Some(dir) => write!(f, "{dir}/{}", self.name),
+            None => f.write_str(&self.name),
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Call {
+    /// Creates or empties the file, writes nothing or a text that no other call writes, and closes it.
+    Write {
+        file: File,
+        text: String,
+        /// How long it stays open before the text is written.
+        open_for: Duration,
+        syncs: bool,
+    },
+    Read(File),
+    Remove(File),
+    Rename(File, File),
+    List(&'static str),
+    MakeDir(&'static str),
+    RemoveDir(&'static str),
+    RenameDir(&'static str, &'static str),
+}
+
+pub(crate) struct Thread {
+    pub(crate) caller: Caller,
+    /// Each with the pause before it.
+    pub(crate) calls: Vec<(Duration, Call)>,
+}
+
+pub(crate) struct Round {
+    pub(crate) mode: Mode,
+    /// With the share of the calls that have ended by then, in percent.
+    pub(crate) victim: Option<(Victim, usize)>,
+    /// Decides the faults of the store. `None`: it has none.
+    pub(crate) faults: Option<u64>,
+    pub(crate) programs: Vec<Vec<Thread>>,
+}
+
+impl Round {
+    pub(crate) fn of(seed: u64) -> Round {
+        let rng = &mut Rng::with_seed(seed);
+        let modes = [Mode::Back, Mode::Through, Mode::Back, Mode::Scratch];
+        let mode = modes[seed as usize % modes.len()];
+        let victims = [
+            Victim::Leader,
+            Victim::FuseHost,
+            Victim::Worker,
+            Victim::Node,
+        ];
+        // The only copy of a scratch file is lost with its node.
+        let victims = &victims[..victims.len() - usize::from(mode == Mode::Scratch)];
+        let victim = victims.get(rng.usize(..2 * victims.len()));
+        let shape = if seed % 8 == 2 { CROWDED } else { SHORT };
+        // A kill would end a cycle of waits.
+        let victim = victim.filter(|_| !shape.is_crowded);
+        Round {
+            mode,
+            victim: victim.map(|victim| (*victim, rng.usize(10..90))),
+            faults: (rng.u8(..3) == 0).then(|| rng.u64(..)),
+            programs: (0..shape.programs)
+                .map(|_| program(rng, mode, shape))
+                .collect(),
+        }
+    }
+}
+
+fn program(rng: &mut Rng, mode: Mode, shape: Shape) -> Vec<Thread> {
+    let mut callers = [Caller::Node(0), Caller::Node(1)].repeat(shape.threads);
+    if mode != Mode::Scratch && rng.u8(..4) == 0 {
+        callers.push(Caller::Outside);
+    }
+    let thread = |(number, caller)| {
+        let mut author = Author {
+            rng: rng.fork(),
+            is_crowded: shape.is_crowded,
+            number,
+            made: 0,
+            own: Vec::new(),
+        };
+        let calls = (0..shape.calls).map(|_| (author.pause(), author.call(caller)));
+        let calls = calls.collect();
+        Thread { caller, calls }
+    };
+    callers.into_iter().enumerate().map(thread).collect()
+}
+
+/// Makes up the calls of one thread.
+struct Author {
+    rng: Rng,
+    is_crowded: bool,
+    number: usize,
+    /// Counts its names and texts.
+    made: usize,
+    /// The files in directories whose names no other thread uses.
+    own: Vec<File>,
+}
+
+impl Author {
+    /// Some pauses last until a dirty file is being uploaded.
+    fn pause(&mut self) -> Duration {
+        Duration::from_millis(match self.rng.u8(..16) {
+            _ if self.is_crowded => 0,
+            0 => self.rng.u64(900..1_200),
+            1..6 => self.rng.u64(..50),
+            _ => 0,
+        })
+    }
+
+    fn call(&mut self, caller: Caller) -> Call {
+        if caller == Caller::Outside {
+            let file = self.shared();
+            return self.write(file);
+        }
+        match self.rng.u8(..20) {
+            0..2 => Call::MakeDir(self.dir()),
+            2..4 => Call::RemoveDir(self.dir()),
+            4..6 => Call::RenameDir(self.dir(), self.dir()),
+            6 => Call::List(self.dir()),
+            _ if self.is_crowded => self.call_on(Author::shared, Author::shared),
+            7..10 => self.call_on(Author::private, Author::private),
+            10..14 => self.call_on(Author::own, Author::fresh),
+            _ => self.call_on(Author::shared, Author::shared),
+        }
+    }
+
+    fn call_on(&mut self, old: fn(&mut Author) -> File, new: fn(&mut Author) -> File) -> Call {
+        match self.rng.u8(..8) {
+            0 => Call::Read(old(self)),
+            1 => Call::Remove(old(self)),
+            2..4 => Call::Rename(old(self), new(self)),
+            _ => {
+                let file = new(self);
+                self.write(file)
+            }
+        }
+    }
+
+    fn write(&mut self, file: File) -> Call {
+        let is_marker = self.rng.u8(..5) == 0;
+        Call::Write {
+            file,
+            text: if is_marker {
+                String::new()
+            } else {
+                self.unique()
+            },
+            open_for: self.pause().min(Duration::from_millis(50)),
+            syncs: self.rng.u8(..8) == 0,
+        }
+    }
+
+    /// All have the same length, so two writers of one open file leave one of their texts.
+    fn unique(&mut self) -> String {
+        self.made += 1;
+        format!("{}.{:03}", self.number, self.made)
+    }
+
+    fn dir(&mut self) -> &'static str {
+        self.rng.choice(DIRECTORIES).unwrap()
+    }
+
+    fn shared(&mut self) -> File {
+        File {
+            dir: (self.rng.u8(..4) > 0).then(|| self.dir()),
+            name: self.rng.choice(["x", "y", "z"]).unwrap().to_owned(),
+        }
+    }
+
+    fn private(&mut self) -> File {
+        File {
+            dir: None,
+            name: format!("{PRIVATE}{}.{}", self.number, self.rng.u8(..2)),
+        }
+    }
+
+    fn fresh(&mut self) -> File {
+        let file = File {
+            dir: Some(self.dir()),
+            name: format!("own{}", self.unique()),
+        };
+        self.own.push(file.clone());
+        file
+    }
+
+    fn own(&mut self) -> File {
+        let known = self.rng.choice(&self.own).cloned();
+        known.unwrap_or_else(|| self.shared())
+    }
+}

@@ -1,0 +1,179 @@
+//! Runs the programs of a seed on a new cluster, waits until it is at rest, and applies the rules.
+
+use crate::{
+    checker::{self, Event, Files, Outcome},
+    cluster::Cluster,
+    program::{Call, Caller, DIRECTORIES, Mode, Round, Thread},
+    store::Store,
+};
+use forebay_client::master::LONG_LIMIT;
+use forebay_types::Ino;
+use futures::future::{OptionFuture, join_all};
+use std::{
+    fmt::Write as _,
+    time::{Duration, Instant},
+};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
+
+/// After this time, a call hangs and a file stays dirty. Every wait of the product is shorter.
+const LIMIT: Duration = LONG_LIMIT.saturating_mul(2);
+
+/// Calls of a failed program that are printed.
+const SHOWN: usize = 60;
+
+struct Run {
+    round: Round,
+    store: Store,
+    cluster: Cluster,
+    started: Instant,
+    /// Counts the calls that have ended.
+    ended: watch::Sender<usize>,
+}
+
+fn top_of(program: usize) -> String {
+    format!("program{program}")
+}
+
+/// Returns the broken rules, each with the history of its program.
+pub(crate) async fn run(round: Round) -> Vec<String> {
+    let store = Store::start();
+    let run = Run {
+        cluster: Cluster::start(store.mount(round.mode)).await,
+        round,
+        store,
+        started: Instant::now(),
+        ended: watch::Sender::new(0),
+    };
+    let broken = check(&run).await;
+    run.cluster.stop().await;
+    broken
+}
+
+async fn check(run: &Run) -> Vec<String> {
+    let programs = 0..run.round.programs.len();
+    join_all(programs.clone().map(|it| run.prepare(top_of(it)))).await;
+    let histories = run.run_programs().await;
+    let judge = |rules: &dyn Fn(usize, &[Event]) -> Result<(), String>| {
+        let broken = histories
+            .iter()
+            .enumerate()
+            .filter_map(|(program, history)| {
+                let mut text = format!("{}: {}", top_of(program), rules(program, history).err()?);
+                for event in &history[history.len().saturating_sub(SHOWN)..] {
+                    write!(text, "\n  {event}").unwrap();
+                }
+                Some(text)
+            });
+        broken.collect::<Vec<_>>()
+    };
+    let hanging = judge(&|_, history| checker::all_return(history));
+    if !hanging.is_empty() {
+        return hanging;
+    }
+    let drains = run.cluster.nodes.iter().map(|node| node.drain());
+    if timeout(LIMIT, join_all(drains)).await.is_err() {
+        return vec!["files stay dirty".to_owned()];
+    }
+    let at_rest = join_all(programs.map(|it| run.files_at_rest(top_of(it)))).await;
+    judge(&|program, history| {
+        let at_rest = at_rest[program].as_ref()?;
+        checker::all_are_whole(history, at_rest)?;
+        checker::none_is_lost(history, at_rest)?;
+        if run.round.victim.is_none() {
+            checker::private_files_are_exact(history, at_rest)?;
+        }
+        Ok(())
+    })
+}
+
+impl Run {
+    /// Creates the directory of a program, and all but one of its subdirectories.
+    async fn prepare(&self, top: String) {
+        let prepared = self.cluster.nodes[0].run(async move |kernel| {
+            let top = kernel.make_dir(Ino::ROOT, &top).await.unwrap();
+            for dir in &DIRECTORIES[1..] {
+                kernel.make_dir(top, dir).await.unwrap();
+            }
+        });
+        prepared.await.unwrap();
+    }
+
+    /// Returns the history of each program, in the order in which its calls have started.
+    async fn run_programs(&self) -> Vec<Vec<Event>> {
+        let programs = self.round.programs.iter().enumerate();
+        let histories = join_all(programs.map(async |(program, threads)| {
+            let threads = threads.iter().map(|it| self.run_thread(program, it));
+            let mut history: Vec<_> = join_all(threads).await.into_iter().flatten().collect();
+            history.sort_by_key(|event| event.started);
+            history
+        }));
+        let kill = self.round.victim.map(async |(victim, percent)| {
+            let threads = self.round.programs.iter().flatten();
+            let calls: usize = threads.map(|thread| thread.calls.len()).sum();
+            let mut ended = self.ended.subscribe();
+            let is_time = |ended: &usize| *ended >= calls * percent / 100;
+            drop(ended.wait_for(is_time).await);
+            self.cluster.replace(victim).await;
+        });
+        let faults = self.round.faults.map(|seed| self.store.misbehave(seed));
+        tokio::select! {
+            (histories, _) = async { tokio::join!(histories, OptionFuture::from(kill)) } => histories,
+            Some(()) = OptionFuture::from(faults) => unreachable!("the faults go on"),
+        }
+    }
+
+    async fn run_thread(&self, program: usize, thread: &Thread) -> Vec<Event> {
+        let mut events: Vec<Event> = Vec::new();
+        for (pause, call) in &thread.calls {
+            if events.last().is_none_or(|it| it.outcome != Outcome::Hangs) {
+                sleep(*pause).await;
+                let started = self.started.elapsed();
+                let outcome = timeout(LIMIT, self.call(top_of(program), thread.caller, call)).await;
+                events.push(Event {
+                    caller: thread.caller,
+                    call: call.clone(),
+                    started,
+                    ended: self.started.elapsed(),
+                    outcome: outcome.unwrap_or(Outcome::Hangs),
+                });
+            }
+            self.ended.send_modify(|ended| *ended += 1);
+        }
+        events
+    }
+
+    async fn call(&self, top: String, caller: Caller, call: &Call) -> Outcome {
+        match (caller, call) {
+            (Caller::Node(node), _) => self.cluster.nodes[node].call(top, call.clone()).await,
+            (Caller::Outside, Call::Write { file, text, .. }) => {
+                self.store.put(&format!("{top}/{file:?}"), text).await
+            }
+            (Caller::Outside, _) => unreachable!("it only writes"),
+        }
+    }
+
+    /// Rule 5: at rest, both nodes show the files that the store has.
+    async fn files_at_rest(&self, top: String) -> Result<Files, String> {
+        let mut views = Vec::new();
+        for node in &self.cluster.nodes {
+            let top = top.clone();
+            let files = node.run(async move |kernel| kernel.files(&top).await).await;
+            views.push(
+                files
+                    .unwrap()
+                    .map_err(|error| format!("at rest: {error}"))?,
+            );
+        }
+        if self.round.mode != Mode::Scratch {
+            views.push(self.store.files(&top));
+        }
+        views.dedup();
+        match <[Files; 1]>::try_from(views) {
+            Ok([files]) => Ok(files),
+            Err(views) => Err(format!("the nodes and the store differ: {views:?}")),
+        }
+    }
+}
