@@ -7,7 +7,11 @@ use crate::{
     writer::{CopySource, Leftovers, Precondition, StoreWriter, writer_of},
 };
 use forebay_types::{Code, Fingerprint, escape::MARK};
-use futures::{StreamExt as _, TryStreamExt as _, future::BoxFuture, stream};
+use futures::{
+    StreamExt as _, TryStreamExt as _,
+    future::{BoxFuture, OptionFuture, join},
+    stream,
+};
 use std::{
     cmp::Reverse,
     future::ready,
@@ -70,12 +74,13 @@ pub async fn rename_directory(
     objects.retain(|object| object.key != from);
     // An object with content may be in its place.
     let content = [from, MARK.as_bytes()].concat();
-    if objects.iter().all(|object| object.key != content) {
-        writer.create_directory(to).await?;
-    }
-    let copies = match copy_all(store, &objects, from.len(), to, delete).await {
-        Ok(copies) => copies,
-        Err(error) => {
+    let has_marker = objects.iter().all(|object| object.key != content);
+    let marking = OptionFuture::from(has_marker.then(|| writer.create_directory(to)));
+    let copies = match join(marking, copy_all(store, &objects, from.len(), to, delete)).await {
+        // Otherwise the copies keep the directory in the store.
+        (Some(Err(error)), _) if objects.is_empty() => return Err(error),
+        (_, Ok(copies)) => copies,
+        (_, Err(error)) => {
             writer.remove_directory(to, Leftovers::Delete).await?;
             return Err(error);
         }

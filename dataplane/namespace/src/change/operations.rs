@@ -293,7 +293,9 @@ impl WriteThrough {
             return Ok(Some(Change::Postponed));
         }
         let (state, target) = (self.directory(dir)?, self.directory(to.0)?);
-        self.keep_directory(from).await?;
+        if from.0 != to.0 {
+            self.keep_directory(from).await?;
+        }
         let renaming = self.sync.begin_rename(&self.directory(from.0)?, from.1);
         let renamed = self
             .runner

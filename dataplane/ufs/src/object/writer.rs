@@ -30,6 +30,7 @@ use forebay_types::{
     escape::{MARK, is_escaped},
     object::Receipt,
 };
+use futures::future::join;
 use http::{HeaderMap, header::ETAG};
 
 pub(super) fn new_mark() -> String {
@@ -93,6 +94,32 @@ impl ObjectStore {
                 Some(_) => Err(error),
             },
             deleted => deleted.map(drop).map_err(Error::into_unavailable),
+        }
+    }
+
+    /// Deletes the objects by which other programs mark the directory with this absolute prefix.
+    async fn delete_folders(&self, prefix: &Bytes) -> Result<()> {
+        for folder in self.bucket.folders_of(prefix).await? {
+            match self.delete_object(&folder.key, &folder.fingerprint).await {
+                // Something was stored below it.
+                Err(error) if error.code == Code::Stale => {}
+                deleted => deleted?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn delete_marker(&self, prefix: &Bytes) -> Result<()> {
+        let delete = Change::Delete { version: None };
+        match self.bucket.write(prefix, &delete).await {
+            Err(Refused { error, .. }) if error.code == Code::NotFound => {
+                match self.bucket.present(prefix).await? {
+                    None => Ok(()),
+                    Some(_) => Err(error.into_unavailable()),
+                }
+            }
+            Err(Refused { error, .. }) if error.code != Code::Stale => Err(error),
+            _ => Ok(()),
         }
     }
 
@@ -444,23 +471,12 @@ impl StoreWriter for ObjectStore {
 
     async fn remove_directory(&self, prefix: &[u8], _: Leftovers) -> Result<()> {
         let key = self.bucket.locate(prefix).await?;
-        for folder in self.bucket.folders_of(&key).await? {
-            match self.delete_object(&folder.key, &folder.fingerprint).await {
-                // Something was stored below it.
-                Err(error) if error.code == Code::Stale => {}
-                deleted => deleted?,
-            }
+        if self.bucket.route().protocol.has_directory_objects() {
+            // Both keys may lead to the same directory.
+            self.delete_folders(&key).await?;
+            return self.delete_marker(&key).await;
         }
-        let delete = Change::Delete { version: None };
-        match self.bucket.write(&key, &delete).await {
-            Err(Refused { error, .. }) if error.code == Code::NotFound => {
-                match self.bucket.present(&key).await? {
-                    None => Ok(()),
-                    Some(_) => Err(error.into_unavailable()),
-                }
-            }
-            Err(Refused { error, .. }) if error.code != Code::Stale => Err(error),
-            _ => Ok(()),
-        }
+        let (folders, marker) = join(self.delete_folders(&key), self.delete_marker(&key)).await;
+        folders.and(marker)
     }
 }
