@@ -107,10 +107,12 @@ pub(crate) async fn worker(file: &Path) -> Result<(), Failure> {
                 }
             }
             worker.drain().await;
+            let is_ephemeral = std::env::var_os(WorkerConfig::EPHEMERAL).is_some();
+            worker.hand_over_scratch(is_ephemeral).await;
         };
         tokio::select! {
             () = leaving => {}
-            () = stop.wait() => tracing::warn!("second signal received, leaving dirty files to the next start"),
+            () = stop.wait() => tracing::warn!("second signal received, leaving dirty and scratch files to the next start"),
         }
     }
     shutdown.finish().await;

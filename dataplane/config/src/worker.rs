@@ -61,6 +61,11 @@ pub struct WorkerConfig {
     pub tls: Option<TlsConfig>,
 }
 
+impl WorkerConfig {
+    /// The variable that is set if the tiers end with the pod. It is no key, because the previous release refuses unknown ones.
+    pub const EPHEMERAL: &str = "POD_HAS_EPHEMERAL_TIERS";
+}
+
 /// Configuration of a tier.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -69,6 +69,7 @@ pub mod engine;
 pub mod fill;
 mod identity;
 mod leases;
+mod leaving;
 pub mod load;
 pub mod maintenance;
 pub mod metrics;
@@ -95,6 +96,7 @@ const LAST_STREAMS: Duration = Duration::from_secs(2);
 pub struct Worker {
     address: Address,
     engine: Arc<Engine>,
+    master: Master,
     revision: Option<String>,
     tiers: Vec<TierSpec>,
 }
@@ -204,7 +206,7 @@ impl Worker {
             shutdown.spawn(Collector::new(engine.clone(), master.clone()).run());
             let recovery = Recovery {
                 engine: engine.clone(),
-                master,
+                master: master.clone(),
                 takeover: config
                     .takeover_seconds
                     .map_or(TAKEOVER, Duration::from_secs),
@@ -220,6 +222,7 @@ impl Worker {
             Ok(Worker {
                 address,
                 engine,
+                master,
                 revision: config.revision,
                 tiers: config.tiers,
             })
@@ -252,6 +255,16 @@ impl Worker {
     /// write through.
     pub async fn drain(&self) {
         self.engine.dirty.drain().await;
+    }
+
+    /// Waits until other workers have its scratch files, if it is being drained or its tiers end with it.
+    pub async fn hand_over_scratch(&self, is_ephemeral: bool) {
+        let master = if is_ephemeral {
+            self.master.patient()
+        } else {
+            self.master.clone()
+        };
+        leaving::hand_over(&self.engine, &master, is_ephemeral).await;
     }
 
     /// The address it serves on, with the real port.

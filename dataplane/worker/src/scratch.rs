@@ -39,6 +39,7 @@ impl Drafts {
         if size == 0 {
             return Ok(Fingerprint::default());
         }
+        self.intake.admit()?;
         let name = ScratchContent {
             worker: self.sources.own,
             mount: to.mount,

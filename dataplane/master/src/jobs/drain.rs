@@ -67,6 +67,37 @@ pub(crate) async fn ensure(context: &JobContext, request: &v1::DrainRequest) -> 
     Ok(job.to_wire())
 }
 
+/// Drains a worker that stops and will not return with its tiers, for as long as it holds scratch files.
+pub(crate) async fn leave(
+    context: &JobContext,
+    worker: WorkerId,
+    is_ephemeral: bool,
+) -> Result<v1::LeaveResponse> {
+    let name = worker.to_string();
+    let keeps_contents = !is_ephemeral && !context.jobs.active(Kind::Drain).contains(&name);
+    let mut obstacle = String::new();
+    if !keeps_contents && holds_files(context, worker).await? {
+        let request = v1::DrainRequest {
+            worker: name.clone(),
+            ..v1::DrainRequest::default()
+        };
+        let job = ensure(context, &request).await?;
+        if job.state() == State::Failed {
+            // The next call tries again: another worker may have come.
+            context.jobs.retain(Kind::Drain, |spec| spec.name != name);
+        }
+        let failure = job.progress.and_then(|it| it.failures.into_iter().next());
+        obstacle = failure.map_or(job.error, |failure| failure.reason);
+        if obstacle.is_empty() {
+            obstacle.push_str("they are being copied");
+        }
+    }
+    Ok(v1::LeaveResponse {
+        keeps_contents,
+        obstacle,
+    })
+}
+
 struct Drain {
     context: JobContext,
     worker: WorkerId,

@@ -1,8 +1,9 @@
-//! The gRPC service that lets workers delete the contents of scratch files.
+//! The gRPC service that lets workers delete the contents of scratch files, and hand them over when they stop.
 
 use crate::{
     access::{Authorizer, worker_of},
-    leader::leadership::Leadership,
+    jobs::drain,
+    leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
     raft::proposer::Proposer,
 };
@@ -27,23 +28,34 @@ pub(crate) struct ScratchService {
 }
 
 impl ScratchService {
-    async fn answer(
+    /// Returns the term, if the caller is that worker of this cluster.
+    async fn admit(
         &self,
         node: Option<String>,
-        request: v1::CollectRequest,
-    ) -> Result<v1::CollectResponse> {
+        worker: WorkerId,
+        cluster: &str,
+    ) -> Result<Arc<LeaderTerm>> {
         let term = self.leadership.confirmed_term().await?;
         self.authorizer.admit_worker(node.as_deref())?;
-        let worker = WorkerId(request.worker);
         let is_registered = |node: String| {
             term.workers()
                 .of_node(&node)
                 .is_some_and(|known| known.id == worker.0)
         };
-        if request.cluster != term.cluster || !node.is_none_or(is_registered) {
+        if cluster != term.cluster || !node.is_none_or(is_registered) {
             let text = format!("worker {worker} is not registered with this cluster");
             return Err(Error::new(Code::Unavailable, text));
         }
+        Ok(term)
+    }
+
+    async fn answer(
+        &self,
+        node: Option<String>,
+        request: v1::CollectRequest,
+    ) -> Result<v1::CollectResponse> {
+        let worker = WorkerId(request.worker);
+        let term = self.admit(node, worker, &request.cluster).await?;
         let read = |contents: Vec<v1::ScratchContent>| {
             contents
                 .into_iter()
@@ -106,5 +118,19 @@ impl Scratch for ScratchService {
         Ok(Response::new(
             self.answer(node, request.into_inner()).await?,
         ))
+    }
+
+    async fn leave(
+        &self,
+        request: Request<v1::LeaveRequest>,
+    ) -> std::result::Result<Response<v1::LeaveResponse>, Status> {
+        self.metrics.call("Leave");
+        let node = worker_of(&request);
+        let request = request.into_inner();
+        let worker = WorkerId(request.worker);
+        let term = self.admit(node, worker, &request.cluster).await?;
+        term.settled().await;
+        let answer = drain::leave(&term.context, worker, request.is_ephemeral).await?;
+        Ok(Response::new(answer))
     }
 }

@@ -5,6 +5,7 @@ mod buffer;
 mod lost_mounts;
 mod space;
 
+use crate::leaving::Intake;
 use crate::source::{Sources, mounted_store::MountedStore};
 use bases::Bases;
 use buffer::Buffers;
@@ -27,6 +28,7 @@ pub(crate) struct Drafts {
     pub(crate) buffers: Buffers,
     pub(crate) lost_mounts: LostMounts,
     pub(crate) bases: Bases,
+    pub(crate) intake: Intake,
 }
 
 impl Drafts {
@@ -38,6 +40,7 @@ impl Drafts {
             buffers: Buffers::default(),
             lost_mounts: LostMounts::default(),
             bases: Bases::default(),
+            intake: Intake::default(),
         }
     }
 

@@ -2,10 +2,12 @@
 
 use super::{
     program::Program,
+    write_back::RECOVERY,
     writing::{volume_at, write_while_replaced},
     *,
 };
 use crate::releases::command;
+use forebay_testkit::process::wait_for_end;
 use std::os::unix::fs::MetadataExt as _;
 
 /// A volume of a new scratch mount for each worker, as on different nodes.
@@ -289,4 +291,45 @@ fn two_nodes_that_write_one_file_lose_neither_version() {
         here.join("renamed").exists()
     });
     first.run("write('renamed', b'new'); assert open('renamed').read() == 'new'");
+}
+
+/// Sends SIGTERM to the first worker, and waits for its end.
+fn stop_worker(node: &Node) {
+    node.signal_worker(0, Signal::TERM);
+    wait_for_end(node.worker(0).pid, 2 * PATIENCE).unwrap();
+}
+
+#[test]
+fn a_drained_worker_hands_over_what_was_written_since_when_it_stops() {
+    let node = Node::in_cluster(1, 2);
+    let [here, there] = volumes(&node);
+    node.await_workers();
+    let mut writer = Program::start(&here);
+    writer.run("log = open('log', 'wb', 0); log.write(b'1'); os.fsync(log)");
+    drain(&node, 0).unwrap();
+    writer.run("log.write(b'2'); log.close()");
+    stop_worker(&node);
+    Program::start(&there).run("assert open('log').read() == '12'");
+}
+
+#[test]
+fn a_worker_that_stops_keeps_its_files_unless_its_tiers_are_ephemeral() {
+    let node = Node::in_cluster(1, 2);
+    let [here, there] = volumes(&node);
+    node.await_workers();
+    Program::start(&here).run("for n in range(20): write(str(n), bytes([n]) * 1_000_000)");
+    stop_worker(&node);
+    assert_eq!(names(&node.cache(0, "scratch")).len(), 20);
+    assert!(!node.cache(1, "scratch").exists());
+
+    let command = node.command_of(node.worker(0));
+    let mut worker = command
+        .env("POD_HAS_EPHEMERAL_TIERS", "true")
+        .spawn()
+        .unwrap();
+    worker.line(RECOVERY).unwrap();
+    worker.signal(Signal::TERM);
+    assert!(worker.wait(2 * PATIENCE).unwrap().success());
+    Program::start(&there)
+        .run("assert all(open(str(n), 'rb').read() == bytes([n]) * 1_000_000 for n in range(20))");
 }

@@ -68,13 +68,17 @@ impl Node {
 
     /// Starts a master or worker of the playground again, and waits until it serves.
     pub(super) fn restart(&self, member: &Member) -> Running {
+        let mut process = self.command_of(member).spawn().unwrap();
+        process.line(RECOVERY).unwrap();
+        process
+    }
+
+    pub(super) fn command_of(&self, member: &Member) -> Forebay {
         let key = self.world.dir.path().join("key");
         let command = Forebay::new(&member.role)
             .unwrap()
             .env("FOREBAY_SEAL_KEY", key.to_str().unwrap());
-        let mut process = command.arg("--config").arg(&member.config).spawn().unwrap();
-        process.line(RECOVERY).unwrap();
-        process
+        command.arg("--config").arg(&member.config)
     }
 
     /// Kills all processes of the node. The new FUSE host stands for that of another node.

@@ -9,6 +9,7 @@ use crate::plan::{
     name::{CLUSTER, COMPONENT, GROUP, Labels, Names, WORKER_PORTS},
     object::{Kind, Object},
 };
+use forebay_config::WorkerConfig;
 use forebay_crds::{CacheCluster, Medium, Tier, UpdateStrategyType, WorkerGroup};
 use k8s_openapi::{
     api::{
@@ -61,6 +62,18 @@ pub fn objects(cluster: &CacheCluster, group: &WorkerGroup, setup: &Setup<'_>) -
     let memory_volumes = memory_tiers.map(|tier| tier.quota.bytes() + MEMORY_OVERHEAD);
     let ephemeral = group.tiers.iter().filter(|t| t.empty_dir.is_some());
     let (volumes, mounts) = volumes(&names, group);
+    let variable = |name: &str, value| EnvVar {
+        name: name.to_owned(),
+        value: Some(value),
+        ..EnvVar::default()
+    };
+    let mut env = vec![
+        field_variable("POD_IP", "status.podIP"),
+        variable("FOREBAY_ADVERTISE", format!("{host}:{grpc}")),
+    ];
+    if !keeps_scratch_files(group) {
+        env.push(variable(WorkerConfig::EPHEMERAL, true.to_string()));
+    }
     let daemon = Daemon {
         name: "worker",
         setup,
@@ -69,14 +82,7 @@ pub fn objects(cluster: &CacheCluster, group: &WorkerGroup, setup: &Setup<'_>) -
         settings: &group.pods,
         memory_volumes: memory_volumes.sum(),
         ephemeral_storage: ephemeral.map(|tier| tier.quota.bytes()).sum(),
-        env: vec![
-            field_variable("POD_IP", "status.podIP"),
-            EnvVar {
-                name: "FOREBAY_ADVERTISE".to_owned(),
-                value: Some(format!("{host}:{grpc}")),
-                ..EnvVar::default()
-            },
-        ],
+        env,
         mounts,
         volumes,
         certificates: config::certificates(&layout::worker_volume(group)),
@@ -121,6 +127,12 @@ pub fn objects(cluster: &CacheCluster, group: &WorkerGroup, setup: &Setup<'_>) -
         ..DaemonSet::default()
     };
     [config_map.into(), set.into()]
+}
+
+/// Whether the next pod of a node finds its scratch files. They are on a MEM tier only if there is no other.
+fn keeps_scratch_files(group: &WorkerGroup) -> bool {
+    let disks = group.tiers.iter().filter(|it| it.medium != Medium::Mem);
+    disks.clone().next().is_some() && disks.clone().all(|disk| disk.host_path.is_some())
 }
 
 pub fn update_strategy(group: &WorkerGroup) -> DaemonSetUpdateStrategy {

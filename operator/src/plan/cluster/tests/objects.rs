@@ -183,3 +183,27 @@ fn pods_get_a_priority_an_account_and_their_place() {
         json!([{"name": "registry"}])
     );
 }
+
+#[test]
+fn workers_know_whether_their_scratch_files_end_with_the_pod() {
+    let host_path = json!({"medium": "SSD", "quota": "1Gi", "hostPath": "/mnt/nvme0"});
+    let memory = json!({"medium": "MEM", "quota": "1Gi"});
+    let empty_dir = json!({"medium": "SSD", "quota": "1Gi", "emptyDir": {}});
+    for (tiers, is_ephemeral) in [
+        (json!([memory, host_path]), false),
+        (json!([memory]), true),
+        (json!([host_path, empty_dir]), true),
+    ] {
+        let mut case = Case::default();
+        case.cluster.spec.workers[0].tiers = serde_json::from_value(tiers.clone()).unwrap();
+        let objects = case.applied();
+        let is_set =
+            |it: &&Value| it["kind"] == "DaemonSet" && it["metadata"]["name"] == "demo-worker-gpu";
+        let pod = objects.iter().find(is_set).unwrap().to_string();
+        assert_eq!(
+            pod.contains("POD_HAS_EPHEMERAL_TIERS"),
+            is_ephemeral,
+            "{tiers}"
+        );
+    }
+}
