@@ -14,17 +14,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
         r#"{{"spec":{{"write":{{"mode":"through","quota":"1Gi"}},"provision":{{"namespaces":["{TEAM}"]}}}}}}"#
     );
     kubectl.run(&["patch", "dataset/pad", "--type=merge", "-p", &open])?;
-    kubectl.apply(
-        r"
-apiVersion: storage.k8s.io/v1
-kind: StorageClass
-metadata: {name: checkpoints}
-provisioner: csi.forebay.io
-allowVolumeExpansion: true
-reclaimPolicy: Retain
-parameters: {dataset: default/pad}
-",
-    )?;
+    class(trial, "Retain")?;
     for namespace in [TEAM, "stranger"] {
         kubectl.run(&["create", "namespace", namespace])?;
         claim(trial, namespace, "run-1")?;
@@ -60,27 +50,70 @@ parameters: {dataset: default/pad}
     expand(trial)?;
 
     // What was written outlives the claim, and belongs to the next one of its name.
-    kubectl.run(&["delete", "pvc/run-1", "-n", TEAM, "--timeout=60s"])?;
-    let volumes = ["get", "pv", "-o", "jsonpath={.items[*].spec.claimRef.name}"];
-    kubectl.until("its volume is gone", PATIENCE, &volumes, |claims| {
-        !claims.contains("run-1")
-    })?;
+    delete_claim(trial, "run-1")?;
     claim(trial, TEAM, "run-1")?;
     let said = pod(trial, "run-1", "cat /data/file")?;
     ensure!(said == "first\n", "the next claim sees {said:?}");
 
+    reclaim(trial)?;
+
     for namespace in [TEAM, "stranger"] {
         trial.delete("default", &["namespace", namespace])?;
     }
-    trial.delete(
-        "default",
-        &[
-            "storageclass/checkpoints",
-            "dataset/pad",
-            "cachecluster/pad",
-        ],
-    )?;
-    Ok("two claims of another namespace with a directory each, a third refused; one filled and expanded under its pod".to_owned())
+    trial.delete("default", &["storageclass/checkpoints"])?;
+    Ok("two claims of another namespace with a directory each, a third refused; one filled and expanded under its pod; Delete spares earlier files, and those of a deleted cluster".to_owned())
+}
+
+/// `reclaimPolicy: Delete` deletes only what a claim has written, and only while its cluster stays. Deletes that.
+fn reclaim(trial: &Trial) -> anyhow::Result<()> {
+    let kubectl = &trial.kubectl;
+    delete_claim(trial, "run-1")?;
+    delete_claim(trial, "run-2")?;
+    trial.delete("default", &["storageclass/checkpoints"])?;
+    class(trial, "Delete")?;
+    for name in ["run-1", "new", "home"] {
+        claim(trial, TEAM, name)?;
+        pod(trial, name, "echo mine > /data/mine")?;
+    }
+    let events = kubectl.run(&["get", "events", "-n", TEAM])?;
+    ensure!(events.contains("DirectoryNotEmpty"), "{events}");
+    delete_claim(trial, "run-1")?;
+    delete_claim(trial, "new")?;
+    let owners = ["cachecluster/pad", "dataset/pad"];
+    trial.delete("default", &[&owners[..], &["--wait=false"]].concat())?;
+    kubectl.wait(&["dataset/pad"], "condition=DeletionBlocked", PATIENCE)?;
+    delete_claim(trial, "home")?;
+    trial.delete("default", &[&owners[..], &["--ignore-not-found"]].concat())?;
+    let mut keys = trial.bucket.keys("pad", "set/nlp/")?;
+    keys.retain(|key| key.ends_with("/mine"));
+    let expected = ["set/nlp/home/mine", "set/nlp/run-1/mine"];
+    ensure!(keys == expected, "the bucket has {keys:?}");
+    Ok(())
+}
+
+fn class(trial: &Trial, reclaim_policy: &str) -> anyhow::Result<()> {
+    trial.kubectl.apply(&format!(
+        r"
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata: {{name: checkpoints}}
+provisioner: csi.forebay.io
+allowVolumeExpansion: true
+reclaimPolicy: {reclaim_policy}
+parameters: {{dataset: default/pad}}
+"
+    ))
+}
+
+/// Deletes a claim of the team, and waits until its volume is gone.
+fn delete_claim(trial: &Trial, name: &str) -> anyhow::Result<()> {
+    trial.delete(TEAM, &["pvc", name])?;
+    let volumes = ["get", "pv", "-o", "jsonpath={.items[*].spec.claimRef.name}"];
+    let is_gone = |claims: &str| claims.split_whitespace().all(|claim| claim != name);
+    let gone = trial
+        .kubectl
+        .until("its volume is gone", PATIENCE, &volumes, is_gone);
+    gone.map(drop)
 }
 
 /// A pod fills its claim, and continues when that is expanded.

@@ -15,12 +15,11 @@ use crate::{
             clone::{self, Source},
             placement,
             rewrite::name_each_other,
-            user_claim::{self, Note, Observed, Plan},
+            user_claim::{self, Note, Observed},
             volume,
         },
         name::{Key, cluster_of, uid},
         object::Kind,
-        reason::Reason,
     },
 };
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -117,7 +116,7 @@ impl UserClaimController {
             match done {
                 Ok(true) => {}
                 Ok(false) => plan.apply = None,
-                Err(error) => plan = Plan::refused(Reason::CopyFailed, error.message),
+                Err(error) => plan = plan.after_failure(error),
             }
         }
         if let Some(volume) = plan.apply {

@@ -132,7 +132,7 @@ fn next_step(observed: &Observed<'_>) -> Plan {
         return match claims.as_slice() {
             [] => stays("deleting the volumes of deleted PersistentVolumeClaims".to_owned()),
             claims => blocked(format!(
-                "delete the PersistentVolumeClaims that use this Dataset first: {}",
+                "delete the PersistentVolumeClaims that use this Dataset first, whose files stay: {}",
                 claims.join(", ")
             )),
         };

@@ -5,9 +5,11 @@ use super::{
     claim::{self, VolumeAndClaim},
     volume,
 };
+use forebay_crds::CacheCluster;
 use forebay_proto::v1::volume_job::Kind;
 use forebay_types::policy::is_within;
 use k8s_openapi::api::core::v1::PersistentVolume;
+use kube::api::ObjectMeta;
 
 pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     for UserVolume { volume, .. } in observed
@@ -36,7 +38,8 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     }
 }
 
-/// Files stay if the CacheCluster is gone, or another volume was provisioned with the same directory.
+/// Files stay if the deletion of the Dataset or its CacheCluster began before that of the claim, because each waits for its
+/// claims. They also stay if another volume was provisioned with the same directory.
 fn deletes_files(observed: &Observed<'_>, volume: &PersistentVolume) -> bool {
     let policy = volume
         .spec
@@ -55,8 +58,17 @@ fn deletes_files(observed: &Observed<'_>, volume: &PersistentVolume) -> bool {
             volume::provisioned_directory(&other.volume)
                 .is_some_and(|other| is_within(other.as_bytes(), directory.as_bytes()))
         });
+    let status = volume.status.as_ref();
+    let released = status.and_then(|status| status.last_phase_transition_time.as_ref());
+    let outlasts_claim = |owner: &ObjectMeta| {
+        let deleted = owner.deletion_timestamp.as_ref();
+        deleted.is_none_or(|deleted| released.is_some_and(|released| released < deleted))
+    };
+    let is_served = |cluster: &CacheCluster| {
+        cluster.metadata.uid.as_deref() == volume::cluster(volume)
+            && outlasts_claim(&cluster.metadata)
+    };
     !is_shared
-        && observed
-            .cluster
-            .is_some_and(|cluster| cluster.metadata.uid.as_deref() == volume::cluster(volume))
+        && outlasts_claim(&observed.dataset.metadata)
+        && observed.cluster.is_some_and(is_served)
 }

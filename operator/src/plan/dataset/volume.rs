@@ -38,6 +38,8 @@ pub(super) const ADOPTED_BY: &str = "forebay.io/adopted-by";
 /// The start of the names of our volumes.
 pub const PREFIX: &str = "forebay-";
 
+/// The reclaim policy that keeps files.
+pub const RETAIN: &str = "Retain";
 /// The reclaim policy that deletes files.
 pub const DELETE: &str = "Delete";
 
@@ -251,8 +253,14 @@ pub fn settled(
     mut desired: PersistentVolume,
     there: Option<&PersistentVolume>,
 ) -> PersistentVolume {
+    let is_copy = there.is_some_and(is_copying);
     let there = there.and_then(|volume| volume.spec.as_ref());
     if let (Some(there), Some(spec)) = (there, &mut desired.spec) {
+        if !is_copy {
+            // It depends on what the directory had when the volume was made.
+            spec.persistent_volume_reclaim_policy
+                .clone_from(&there.persistent_volume_reclaim_policy);
+        }
         spec.csi.clone_from(&there.csi);
         spec.node_affinity.clone_from(&there.node_affinity);
         // Earlier versions ignored the options of the StorageClass, which may not work.
@@ -325,12 +333,7 @@ pub fn volume(dataset: &Key, uid: &str, cluster: &Names, claimant: &Claimant) ->
             access_modes: Some(modes),
             volume_mode: Some("Filesystem".to_owned()),
             persistent_volume_reclaim_policy: Some(
-                if claimant.is_deleted {
-                    DELETE
-                } else {
-                    "Retain"
-                }
-                .to_owned(),
+                if claimant.is_deleted { DELETE } else { RETAIN }.to_owned(),
             ),
             storage_class_name: Some(claimant.class.clone()),
             claim_ref: Some(claim),

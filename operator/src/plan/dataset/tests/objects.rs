@@ -308,7 +308,7 @@ fn volumes_are_deleted_with_the_claims_of_users() {
     assert_eq!(plan.volume, [gone]);
     assert_eq!(
         plan.findings[0].message,
-        "delete the PersistentVolumeClaims that use this Dataset first: team/mine"
+        "delete the PersistentVolumeClaims that use this Dataset first, whose files stay: team/mine"
     );
     let case = Case {
         user_volumes: Vec::new(),
@@ -392,7 +392,8 @@ fn files_are_deleted_only_with_a_released_volume_that_says_so() {
             json!({"pv.kubernetes.io/provisioned-by": "csi.forebay.io"});
         volume["spec"]["csi"]["volumeAttributes"]["subPath"] = json!("team/mine");
         volume["spec"]["persistentVolumeReclaimPolicy"] = json!(policy);
-        volume["status"] = json!({"phase": phase});
+        volume["status"] =
+            json!({"phase": phase, "lastPhaseTransitionTime": "1970-01-01T00:20:00Z"});
         user.volume = Arc::new(serde_json::from_value(volume).unwrap());
         user
     };
@@ -402,7 +403,10 @@ fn files_are_deleted_only_with_a_released_volume_that_says_so() {
         (vec![provisioned("A", None, "Retain", "Released")], &[], 1),
         (vec![provisioned("A", None, "Delete", "Bound")], &[], 0),
         (
-            vec![released, provisioned("B", Some("mine"), "Delete", "Bound")],
+            vec![
+                released.clone(),
+                provisioned("B", Some("mine"), "Delete", "Bound"),
+            ],
             &[],
             1,
         ),
@@ -414,6 +418,21 @@ fn files_are_deleted_only_with_a_released_volume_that_says_so() {
         .plan();
         assert!(plan.reclaim.iter().map(|(job, _)| &job.path).eq(paths));
         assert_eq!(plan.volume.len(), volumes);
+    }
+    // The deletion of either says to delete the claims.
+    for (minute, deletes_files) in [(19, false), (20, false), (21, true)] {
+        let deleted = serde_json::from_value(json!(format!("1970-01-01T00:{minute}:00Z")));
+        let deleted: Option<_> = deleted.unwrap();
+        let [mut dataset_first, mut cluster_first] = [(); 2].map(|()| Case {
+            user_volumes: vec![released.clone()],
+            ..Case::default()
+        });
+        let cluster = cluster_first.cluster.as_mut().unwrap();
+        cluster.metadata.deletion_timestamp.clone_from(&deleted);
+        dataset_first.dataset.metadata.deletion_timestamp = deleted;
+        for case in [dataset_first, cluster_first] {
+            assert_eq!(case.plan().reclaim.len(), usize::from(deletes_files));
+        }
     }
 }
 

@@ -14,8 +14,10 @@ use crate::plan::{
     name::{self, DATASET, DATASET_NAMESPACE, FINALIZER, Key, Names, label, labelled_dataset, uid},
     reason::Reason,
 };
+use forebay_client::Error as CallError;
 use forebay_crds::{CacheCluster, Dataset};
-use forebay_proto::v1::VolumeJob;
+use forebay_proto::v1::{VolumeJob, volume_job::Kind};
+use forebay_types::Code;
 use k8s_openapi::api::{
     core::v1::{PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimSpec},
     storage::v1::StorageClass,
@@ -78,6 +80,29 @@ impl Plan {
 
     pub(crate) fn refused(reason: Reason, message: String) -> Plan {
         Plan::note(true, reason, message)
+    }
+
+    /// What remains of the plan when its job has failed. A directory that has files before its claim is never deleted with it.
+    pub(crate) fn after_failure(self, error: CallError) -> Plan {
+        let is_copy = self.note.is_some_and(|it| it.reason == Reason::Copying);
+        let Some(mut volume) = self.apply.filter(|_| !is_copy) else {
+            return Plan::refused(Reason::CopyFailed, error.message);
+        };
+        let path = volume::path(&volume).unwrap_or_default();
+        if error.code != Code::NotEmpty {
+            let message = format!("cannot find out whether {path} is empty: {}", error.message);
+            return Plan::wait(Reason::DatasetNotServed, message);
+        }
+        let spec = volume.spec.get_or_insert_default();
+        spec.persistent_volume_reclaim_policy = Some(volume::RETAIN.to_owned());
+        let message = format!(
+            "{path} has files already, so its volume gets the reclaim policy Retain: to delete them with the claim, set Delete in PersistentVolume {}",
+            volume.name_any()
+        );
+        Plan {
+            apply: Some(volume),
+            ..Plan::refused(Reason::DirectoryNotEmpty, message)
+        }
     }
 }
 
@@ -283,7 +308,9 @@ pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
         return copy(observed, cluster, desired)
             .unwrap_or_else(|(reason, message)| Plan::refused(reason, message));
     }
+    let may_delete = claimant.is_deleted && observed.volume.is_none();
     Plan {
+        job: may_delete.then(|| volume::job(&desired, Kind::RequireEmpty)),
         apply: Some(desired),
         ..Plan::default()
     }

@@ -242,6 +242,46 @@ fn a_storage_class_gives_each_claim_a_directory_that_it_can_change() {
 }
 
 #[test]
+fn a_volume_deletes_only_a_directory_that_was_empty() {
+    let claim = claim(&json!({
+        "spec": {"accessModes": ["ReadWriteMany"], "dataSourceRef": null, "storageClassName": "own"},
+    }));
+    let class: StorageClass = serde_json::from_value(json!({
+        "metadata": {"name": "own"}, "provisioner": name::DRIVER, "reclaimPolicy": "Delete",
+        "parameters": {"dataset": "team/d"},
+    }))
+    .unwrap();
+    let mut dataset = dataset("team", &[]);
+    dataset.spec.write = serde_json::from_value(json!({"mode": "through"})).unwrap();
+    let decide = |volume| {
+        let observed = Observed {
+            user_volumes: &[],
+            source: None,
+            claim: &claim,
+            class: Some(&class),
+            dataset: Some(&dataset),
+            cluster: Some(&cluster()),
+            volume,
+        };
+        plan(&observed, &Key::new("team", "d"))
+    };
+    let policy = |plan: &Plan| plan.apply.clone()?.spec?.persistent_volume_reclaim_policy;
+    let first = decide(None);
+    assert_eq!(first.job.as_ref().unwrap().kind(), Kind::RequireEmpty);
+    assert_eq!(policy(&first).unwrap(), "Delete");
+    let unknown = decide(None).after_failure(CallError::new(Code::Unavailable, "no leader"));
+    assert_eq!(reason(&unknown), Some(Reason::DatasetNotServed));
+    let used = first.after_failure(CallError::new(Code::NotEmpty, "it has files"));
+    assert_eq!(policy(&used).unwrap(), "Retain");
+    assert_eq!(used.note.unwrap().reason, Reason::DirectoryNotEmpty);
+    let again = decide(used.apply.as_ref());
+    assert_eq!(
+        (policy(&again).unwrap().as_str(), again.job),
+        ("Retain", None)
+    );
+}
+
+#[test]
 fn another_namespace_needs_a_grant() {
     let change = json!({"metadata": {"annotations": {DATASET_NAMESPACE: "data"}}});
     let claim = claim(&change);
