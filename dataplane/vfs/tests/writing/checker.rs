@@ -105,11 +105,20 @@ pub(crate) fn none_is_lost(history: &[Event], at_rest: &Files) -> Result<(), Str
             && !text.is_empty()
             && !at_rest.values().any(|found| found == text)
             && !may_be_replaced(history, &file.name, event.started, &[position])
+            && !history.iter().any(|other| races_in_the_store(event, other))
         {
             return Err(format!("a closed file is lost: {event}"));
         }
     }
     Ok(())
+}
+
+/// A rename copies and deletes, and this store has no conditions for either. No protocol protects an outside writer from that.
+fn races_in_the_store(write: &Event, other: &Event) -> bool {
+    write.caller == Caller::Outside
+        && matches!(other.call, Call::Rename(..) | Call::RenameDir(..))
+        && other.started <= write.ended
+        && other.may_act_after(write.started)
 }
 
 /// Whether a call may have deleted or replaced what has had a name `since` a moment, in any directory. `path`: the calls that

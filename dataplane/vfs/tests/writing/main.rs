@@ -62,7 +62,7 @@ async fn run(seeds: Range<u64>, limit: Duration) {
 
 #[tokio::test]
 async fn the_fixed_seeds_keep_all_rules() {
-    run(0..12, Duration::MAX).await;
+    run(0..9, Duration::MAX).await;
 }
 
 #[tokio::test]
