@@ -276,7 +276,7 @@ async fn listings_show_folder_markers_and_reveal_archived_objects() {
         ("DELETE /b/d/a/", (204, "", "")),
     ];
     server
-        .expect(&script, writer.remove_directory(b"d/a/", Leftovers::Delete))
+        .expect_in_any_order(&script, writer.remove_directory(b"d/a/", Leftovers::Delete))
         .await
         .0
         .unwrap();

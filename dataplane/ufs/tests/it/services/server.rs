@@ -103,15 +103,29 @@ impl Server {
         script: &[(&'static str, Answer)],
         work: impl Future<Output = T>,
     ) -> (T, Vec<Request>) {
-        self.state.lock().script = script.iter().rev().copied().collect();
-        let result = work.await;
-        let seen = std::mem::take(&mut self.state.lock().seen);
+        let (result, seen) = self.expect_in_any_order(script, work).await;
         let lines: Vec<_> = seen.iter().map(|request| request.line.as_str()).collect();
         let is_expected = lines
             .iter()
             .zip(script)
             .all(|(line, (start, _))| line.starts_with(start));
-        assert!(is_expected && lines.len() == script.len(), "{lines:#?}");
+        assert!(is_expected, "{lines:#?}");
+        (result, seen)
+    }
+
+    /// Runs `work`, which must send exactly the requests of the script, and may send them at the same time.
+    pub(crate) async fn expect_in_any_order<T>(
+        &self,
+        script: &[(&'static str, Answer)],
+        work: impl Future<Output = T>,
+    ) -> (T, Vec<Request>) {
+        self.state.lock().script = script.to_vec();
+        let result = work.await;
+        let mut state = self.state.lock();
+        let seen = std::mem::take(&mut state.seen);
+        let lines: Vec<_> = seen.iter().map(|request| request.line.as_str()).collect();
+        let is_complete = state.script.is_empty() && lines.len() == script.len();
+        assert!(is_complete, "{lines:#?}");
         (result, seen)
     }
 }
@@ -136,15 +150,14 @@ async fn serve(mut socket: BufReader<TcpStream>, state: Arc<Mutex<State>>) -> Op
         socket.read_exact(&mut body).await.ok()?;
         let (status, more, text) = {
             let mut state = state.lock();
+            let mut starts = state.script.iter().map(|(start, _)| start);
+            let expected = starts.position(|start| line.starts_with(start));
             state.seen.push(Request {
                 line,
                 headers,
                 body,
             });
-            state
-                .script
-                .pop()
-                .map_or((400, "", ""), |(_, answer)| answer)
+            expected.map_or((400, "", ""), |index| state.script.remove(index).1)
         };
         if status == 0 {
             return None;
