@@ -23,11 +23,11 @@ impl Outcome {
     pub(crate) fn from_error(error: Error) -> Outcome {
         match error.code {
             Code::NotFound | Code::AlreadyExists | Code::NotEmpty => Outcome::Refused(error.code),
-            _ => Outcome::from_doubt(error),
+            _ => Outcome::from_doubt(&error),
         }
     }
 
-    pub(crate) fn from_doubt(error: Error) -> Outcome {
+    pub(crate) fn from_doubt(error: &Error) -> Outcome {
         Outcome::Unknown(format!("{}: {}", error.code, error.message))
     }
 }

@@ -117,7 +117,8 @@ impl Kernel {
                 } => {
                     let writer = self.open_empty(&self.place(top, file).await?).await?;
                     let written = write(writer, text, *open_for, *syncs).await;
-                    return Ok(written.map_or_else(Outcome::from_doubt, |()| Outcome::Done));
+                    return Ok(written
+                        .map_or_else(|error| Outcome::from_doubt(&error), |()| Outcome::Done));
                 }
                 Call::Read(file) => {
                     let text = self.read(&self.place(top, file).await?).await?;

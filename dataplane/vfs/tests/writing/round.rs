@@ -2,7 +2,7 @@
 
 use crate::{
     checker::{self, Event, Files, Outcome},
-    cluster::Cluster,
+    cluster::{Cluster, Node},
     program::{Call, Caller, DIRECTORIES, Mode, Round, Thread},
     store::Store,
 };
@@ -17,6 +17,9 @@ use tokio::{
     sync::watch,
     time::{sleep, timeout},
 };
+
+/// Judges the history of the program with a number.
+type Rules<'a> = &'a dyn Fn(usize, &[Event]) -> Result<(), String>;
 
 /// After this time, a call hangs and a file stays dirty. Every wait of the product is shorter.
 const LIMIT: Duration = LONG_LIMIT.saturating_mul(2);
@@ -56,7 +59,7 @@ async fn check(run: &Run) -> Vec<String> {
     let programs = 0..run.round.programs.len();
     join_all(programs.clone().map(|it| run.prepare(top_of(it)))).await;
     let histories = run.run_programs().await;
-    let judge = |rules: &dyn Fn(usize, &[Event]) -> Result<(), String>| {
+    let judge = |rules: Rules| {
         let broken = histories
             .iter()
             .enumerate()
@@ -73,7 +76,7 @@ async fn check(run: &Run) -> Vec<String> {
     if !hanging.is_empty() {
         return hanging;
     }
-    let drains = run.cluster.nodes.iter().map(|node| node.drain());
+    let drains = run.cluster.nodes.iter().map(Node::drain);
     if timeout(LIMIT, join_all(drains)).await.is_err() {
         return vec!["files stay dirty".to_owned()];
     }
