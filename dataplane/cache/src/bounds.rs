@@ -115,9 +115,7 @@ impl Store {
             || !treatment.is_admitted
             || treatment.prefetch != Prefetch::Auto && size <= usage.limit / 2
             || rank == Rank::Optional
-                && order
-                    .lock()
-                    .admit_copy(id, Class::Kept(treatment.priority), size)
+                && order.lock().admit_copy(id, Class::Kept(treatment.priority))
     }
 
     /// Whether a tier can take a file, or the share of a large one, and stay below its low watermark.

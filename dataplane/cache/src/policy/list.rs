@@ -165,6 +165,10 @@ impl List {
         (self.back != NIL).then_some(self.back)
     }
 
+    pub(super) fn front(&self) -> Option<u32> {
+        (self.front != NIL).then_some(self.front)
+    }
+
     pub(super) fn push_front<T>(&mut self, arena: &mut Arena<T>, at: u32) {
         let old = std::mem::replace(&mut self.front, at);
         let node = arena.at_mut(at);

@@ -8,7 +8,6 @@
 //! and not pages, because reads through the kernel's passthrough are invisible here; only opens are
 //! seen. Priorities need no support, because each has a policy of its own.
 
-mod history;
 mod lfu;
 mod list;
 mod lru;
@@ -82,7 +81,7 @@ pub trait Policy: Send {
 
     /// Whether a full tier should copy a file that a reader opens, and that has its home elsewhere. If not, the file is read
     /// from there, and this call is all that the policy learns of the use.
-    fn admit_copy(&mut self, _id: FileId, _weight: u64) -> bool {
+    fn admit_copy(&mut self, _id: FileId) -> bool {
         true
     }
 

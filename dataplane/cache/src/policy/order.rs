@@ -71,11 +71,11 @@ impl Order {
     }
 
     /// See [`Policy::admit_copy`].
-    pub(crate) fn admit_copy(&mut self, id: FileId, class: Class, weight: u64) -> bool {
+    pub(crate) fn admit_copy(&mut self, id: FileId, class: Class) -> bool {
         let is_admitted = self.policies[..class.index()]
             .iter()
             .any(|lower| !lower.is_empty())
-            || self.policies[class.index()].admit_copy(id, weight);
+            || self.policies[class.index()].admit_copy(id);
         self.charge();
         is_admitted
     }

@@ -70,12 +70,34 @@ mod tests {
     use super::*;
 
     #[test]
+    fn steady_keeps_its_hit_ratios() {
+        let workloads = workload::generated();
+        for (name, share, least) in [
+            ("shuffled epochs 2 to 5", 0.5, 0.45),
+            ("the same with mixed sizes", 0.5, 0.44),
+            ("a loop in order", 0.5, 0.45),
+            ("two jobs on one dataset", 0.5, 0.55),
+            ("two jobs of different speed", 0.5, 0.53),
+            ("two jobs on two datasets of one mount", 0.5, 0.46),
+            ("Zipf", 0.1, 0.57),
+            ("Zipf with changing favourites", 0.35, 0.68),
+            ("epochs 2 to 4 of the next Dataset", 0.8, 0.95),
+            ("the same within one mount", 0.8, 0.66),
+            ("epochs after a scan", 0.2, 0.95),
+        ] {
+            let workload = workloads.iter().find(|it| it.name == name).unwrap();
+            let ratio = ratios(workload, (workload.bytes() as f64 * share) as u64)[0];
+            assert!(ratio >= least, "{name}: {ratio}");
+        }
+    }
+
+    #[test]
     fn steady_is_never_far_below_s3fifo_and_nothing_beats_the_optimum() {
         for workload in workload::generated() {
             for share in workload.shares {
                 let ratios = ratios(&workload, (workload.bytes() as f64 * share) as u64);
                 let context = format!("{}, {share}: {ratios:?}", workload.name);
-                assert!(ratios[0] >= ratios[1] - 0.11, "{context}");
+                assert!(ratios[0] >= ratios[1] - 0.07, "{context}");
                 assert!(
                     ratios.iter().all(|it| it <= &ratios[POLICIES.len()]),
                     "{context}"

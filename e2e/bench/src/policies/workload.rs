@@ -61,6 +61,12 @@ impl Generator {
         (0..count).map(one).collect()
     }
 
+    /// Two jobs that start and end together, each with its number of epochs over its files.
+    fn jobs(&mut self, jobs: [(usize, &[Request]); 2]) -> Vec<Request> {
+        let jobs = jobs.map(|(count, files)| self.epochs(count, files));
+        self.mix(jobs)
+    }
+
     /// Both at the same time, each in its order.
     fn mix(&mut self, jobs: [Vec<Request>; 2]) -> Vec<Request> {
         let mut turns = [vec![0], vec![1]]
@@ -97,7 +103,7 @@ pub(super) fn generated() -> Vec<Workload> {
         it.epochs(3, &small),
     ]
     .concat();
-    let workloads: [(&str, Vec<Request>, usize, &[f64]); 10] = [
+    let workloads: [(&str, Vec<Request>, usize, &[f64]); 12] = [
         (
             "shuffled epochs 2 to 5",
             it.epochs(5, &dataset),
@@ -133,6 +139,18 @@ pub(super) fn generated() -> Vec<Workload> {
             &[0.05, 0.35],
         ),
         ("Zipf during a scan", it.mix(scanned), 5000, &[0.05]),
+        (
+            "two jobs of different speed",
+            it.jobs([(10, &dataset), (4, &dataset)]),
+            4000,
+            &[0.5],
+        ),
+        (
+            "two jobs on two datasets of one mount",
+            it.jobs([(9, &dataset), (6, &scan(1, 5000..7000))]),
+            5000,
+            &[0.5],
+        ),
     ];
     let workload = |(name, requests, skipped, shares): (&str, _, _, _)| Workload {
         name: name.to_owned(),
