@@ -295,11 +295,13 @@ impl Steady {
                 .or_else(|| self.done_resident())
                 .or_else(|| queues.oldest_resident());
         }
-        self.done_resident().or(match refused {
-            _ if refused <= queues.copies.len => queues.copies.back(),
-            _ if refused <= queues.copies.len + queues.homes.len => queues.homes.back(),
-            _ => queues.oldest([&queues.guests, &queues.done]),
-        })
+        if refused <= queues.copies.len {
+            return queues.copies.back();
+        }
+        let has_untried_home = refused <= queues.copies.len + queues.homes.len;
+        (self.done_resident())
+            .or_else(|| queues.homes.back().filter(|_| has_untried_home))
+            .or_else(|| queues.oldest([&queues.guests, &queues.done]))
     }
 
     /// The next file to evict or to promote.

@@ -87,6 +87,22 @@ fn homes_displace_cold_copies_and_hot_copies_stay() {
 }
 
 #[test]
+fn an_open_copy_does_not_expose_homes_that_are_done() {
+    let mut steady = Steady::default();
+    for file in 0..4 {
+        let resident = Entry {
+            role: if file < 2 { Role::Copy } else { Role::Home },
+            is_requested: true,
+            ..entry(10)
+        };
+        steady.weigh(id(file), resident);
+    }
+    steady.touch(id(2));
+    assert!(steady.done_resident().is_some());
+    assert_eq!(inos(&steady.victims(1, &mut |it| it != id(0))), [1]);
+}
+
+#[test]
 fn a_requested_file_is_a_resident_at_once() {
     let mut tier = tier(PolicyKind::Steady);
     replay(&mut tier, &epoch(0..2000, 0));
