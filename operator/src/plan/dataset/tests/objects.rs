@@ -423,14 +423,16 @@ fn files_are_deleted_only_with_a_released_volume_that_says_so() {
     for (minute, deletes_files) in [(19, false), (20, false), (21, true)] {
         let deleted = serde_json::from_value(json!(format!("1970-01-01T00:{minute}:00Z")));
         let deleted: Option<_> = deleted.unwrap();
-        let [mut dataset_first, mut cluster_first] = [(); 2].map(|()| Case {
+        let case = || Case {
             user_volumes: vec![released.clone()],
             ..Case::default()
-        });
+        };
+        let mut dataset_first = case();
+        let mut cluster_first = case();
         let cluster = cluster_first.cluster.as_mut().unwrap();
         cluster.metadata.deletion_timestamp.clone_from(&deleted);
         dataset_first.dataset.metadata.deletion_timestamp = deleted;
-        for case in [dataset_first, cluster_first] {
+        for case in [&dataset_first, &cluster_first] {
             assert_eq!(case.plan().reclaim.len(), usize::from(deletes_files));
         }
     }
