@@ -185,6 +185,11 @@ impl Steady {
             .is_overdue(self.clock - self.mark(at).uses.last())
     }
 
+    /// Whether a file on trial is overdue. One that was read ahead has no use to go by.
+    fn is_stale(&self, at: u32) -> bool {
+        self.mark(at).uses.last() > 0 && self.is_overdue(at)
+    }
+
     fn overdue_resident(&self) -> Option<u32> {
         let oldest = self.queues.oldest_resident();
         oldest.filter(|at| self.is_overdue(*at))
@@ -306,10 +311,13 @@ impl Steady {
 
     /// The next file to evict or to promote.
     fn candidate(&self, window: u64) -> Option<u32> {
-        let trial = &self.queues.trial;
-        let on_trial = trial.back().filter(|_| self.refused.on_trial < trial.len);
-        let is_due = |at: &u32| trial.bytes > window || self.mark(*at).standing == Standing::Beaten;
-        (on_trial.filter(is_due))
+        let queues = &self.queues;
+        let oldest = queues.trial.back();
+        let oldest = oldest.filter(|_| self.refused.on_trial < queues.trial.len);
+        let is_spent = |at: &u32| self.mark(*at).standing == Standing::Beaten || self.is_stale(*at);
+        let on_trial = queues.done_on_trial.front().or(oldest);
+        (oldest.filter(is_spent))
+            .or(on_trial.filter(|_| queues.bytes_on_trial() > window))
             .or_else(|| self.weakest_resident(self.refused.residents))
             .or(on_trial)
     }
@@ -326,12 +334,11 @@ impl Steady {
 
     fn evict(&mut self, at: u32) {
         let mark = *self.mark(at);
-        let trial = &self.queues.trial;
         if !mark.standing.is_resident() {
             let decay = self.queues.node(at).weight() / HEADROOM_DECAY;
             self.headroom = self.headroom.saturating_sub(decay);
-        } else if self.refused.on_trial >= trial.len {
-            self.headroom = self.headroom.max(trial.bytes);
+        } else if self.refused.on_trial >= self.queues.files_on_trial() {
+            self.headroom = self.headroom.max(self.queues.bytes_on_trial());
         }
         self.drop_file(at);
     }

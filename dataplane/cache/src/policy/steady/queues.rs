@@ -10,7 +10,7 @@ use forebay_types::{FileId, MountId};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Standing {
     Trial,
-    /// At the end of the trial queue, because its last use was the last one of its pass.
+    /// On trial, and its last use was the last one of its pass.
     DoneOnTrial,
     /// At the end of the trial queue, and the next victim unless it is used.
     Beaten,
@@ -41,6 +41,7 @@ pub(super) struct Mark {
 pub(super) struct Queues {
     pub(super) arena: Arena<Mark>,
     pub(super) trial: List,
+    pub(super) done_on_trial: List,
     pub(super) homes: List,
     pub(super) guests: List,
     pub(super) done: List,
@@ -63,7 +64,8 @@ impl Queues {
     fn list(&mut self, at: u32) -> (&mut List, &mut Arena<Mark>) {
         let mark = self.mark(at);
         let list = match (mark.standing, mark.role) {
-            (Standing::Trial | Standing::DoneOnTrial | Standing::Beaten, _) => &mut self.trial,
+            (Standing::Trial | Standing::Beaten, _) => &mut self.trial,
+            (Standing::DoneOnTrial, _) => &mut self.done_on_trial,
             (_, Role::Copy) => &mut self.copies,
             (Standing::Resident, _) => &mut self.homes,
             (Standing::Guest, _) => &mut self.guests,
@@ -78,10 +80,7 @@ impl Queues {
     }
 
     fn link(&mut self, at: u32) {
-        let goes_first = matches!(
-            self.mark(at).standing,
-            Standing::DoneOnTrial | Standing::Beaten
-        );
+        let goes_first = self.mark(at).standing == Standing::Beaten;
         let (list, arena) = self.list(at);
         if goes_first {
             list.push_back(arena, at);
@@ -101,6 +100,7 @@ impl Queues {
         self.unlink(at);
         let lists = [
             &mut self.trial,
+            &mut self.done_on_trial,
             &mut self.homes,
             &mut self.guests,
             &mut self.done,
@@ -140,8 +140,16 @@ impl Queues {
         self.homes.bytes + self.guests.bytes + self.done.bytes + self.copies.bytes
     }
 
+    pub(super) fn files_on_trial(&self) -> usize {
+        self.trial.len + self.done_on_trial.len
+    }
+
+    pub(super) fn bytes_on_trial(&self) -> u64 {
+        self.trial.bytes + self.done_on_trial.bytes
+    }
+
     pub(super) fn bytes(&self) -> u64 {
-        self.resident_bytes() + self.trial.bytes
+        self.resident_bytes() + self.bytes_on_trial()
     }
 
     /// The least recently used of the files at the ends of some queues.

@@ -6,7 +6,7 @@ use crate::{
         tests::{entry, id, inos},
     },
 };
-use std::ops::Range;
+use std::{collections::BTreeSet, ops::Range};
 
 fn request(file: u64) -> Request {
     Request {
@@ -65,6 +65,35 @@ fn a_scan_displaces_nothing_and_the_next_dataset_takes_over() {
     assert!(replay(&mut tier, &epoch(0..800, 2)) > 0.99);
     replay(&mut tier, &epochs(&(20_000..20_800), 0..2));
     assert!(replay(&mut tier, &epoch(20_000..20_800, 2)) > 0.9);
+}
+
+/// A victim with a lease is spared until that is recalled, while further files arrive.
+#[test]
+fn the_next_dataset_takes_over_although_victims_go_late() {
+    let mut steady = Steady::default();
+    let mut cached = BTreeSet::new();
+    let mut recalled = BTreeMap::new();
+    let mut hits = 0;
+    let requests = [epochs(&(0..1024), 0..3), epochs(&(5000..5400), 0..5)].concat();
+    for (now, Request { id, entry }) in requests.iter().copied().enumerate() {
+        steady.touch(id);
+        steady.weigh(id, entry);
+        recalled.remove(&id);
+        let is_hit = !cached.insert(id);
+        hits += usize::from(is_hit && now >= requests.len() - 400);
+        if cached.len() <= 486 {
+            continue;
+        }
+        let need = (cached.len() as u64 - 460) * entry.weight;
+        for victim in steady.victims(need, &mut |it| it != id).files {
+            if now < *recalled.entry(victim).or_insert(now) + 3 {
+                steady.spare(victim, entry);
+            } else {
+                cached.remove(&victim);
+            }
+        }
+    }
+    assert_eq!(hits, 400);
 }
 
 #[test]
