@@ -2,7 +2,6 @@
 
 use crate::{
     CachedFile, Error, Store, TierStatus,
-    file::Cause,
     maintenance::evict::Need,
     policy::order::{Class, Order},
     rules::{Description, Rank},
@@ -63,7 +62,7 @@ impl Store {
         let held = state.pages.bytes(file.size());
         if held == 0
             || state.pinned
-            || state.cause != Cause::Read
+            || state.cause.is_requested()
             || state.description.rank == Rank::Replica
         {
             return true;

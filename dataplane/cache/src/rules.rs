@@ -7,6 +7,7 @@ use crate::{
     CachedFile, Store, Summary,
     file::{Cause, FileState},
     index::{Index, Origin},
+    maintenance::evict::AHEAD_ROUNDS,
 };
 use forebay_kv::Batch;
 use forebay_types::{
@@ -346,6 +347,14 @@ impl Store {
         if let Some(origin) = description.origin.as_mut().filter(|_| cached_s > 0) {
             origin.cached_s = origin.cached_s.min(cached_s);
             description.cached_s = origin.cached_s;
+        }
+    }
+
+    /// Notes that a file is cached for a reader who has yet to open it, so that eviction leaves it time.
+    pub fn expect_reader(&self, file: &CachedFile) {
+        let mut state = file.state.lock();
+        if state.cause == Cause::Read && state.uses == 0 {
+            state.cause = Cause::Ahead(AHEAD_ROUNDS);
         }
     }
 

@@ -9,7 +9,7 @@ use crate::{
     TierConfig, UnsentFiles,
     account::{Accounts, HomeExtents, HomeRule},
     budget::Budget,
-    file::{FileState, RetiredFile},
+    file::{Cause, FileState, RetiredFile},
     index::Index,
     maintenance::{evict::RECALL_PATIENCE, load::Loading, signal::Signal},
     policy::{self, Factory, order::Order},
@@ -180,6 +180,9 @@ impl Store {
         let (tier, class) = {
             let mut state = file.state.lock();
             state.uses = state.uses.wrapping_add(1);
+            if matches!(state.cause, Cause::Ahead(_)) {
+                state.cause = Cause::Read;
+            }
             let is_hot = state.uses.is_multiple_of(PROMOTE_USES);
             if is_hot && state.tier.medium != self.tiers[0].medium {
                 let mut hot = self.hot.lock();

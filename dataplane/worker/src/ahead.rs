@@ -101,7 +101,8 @@ impl Engine {
     async fn load_queued(self: Arc<Self>, mount: MountId) {
         let files = iter::from_fn(|| self.ahead.small.lock().pop(mount));
         let load = async |(file, _permit)| {
-            if let Some((_lease, fill)) = self.join_page(file).await {
+            if let Some((lease, fill)) = self.join_page(file).await {
+                self.store.expect_reader(lease.file());
                 fill.fetch_ahead().await;
             }
         };

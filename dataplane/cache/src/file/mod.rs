@@ -85,9 +85,17 @@ pub(crate) struct FileState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Cause {
     Read,
+    /// Its reader has yet to come. Eviction passes it over this many more times.
+    Ahead(u8),
     Written,
     /// Somebody has asked for it to be on this worker.
     Loaded,
+}
+
+impl Cause {
+    pub(crate) fn is_requested(self) -> bool {
+        matches!(self, Cause::Written | Cause::Loaded)
+    }
 }
 
 /// A file that was taken out of the store and must be cleaned up.
@@ -346,7 +354,7 @@ impl FileState {
             } else {
                 Role::Copy
             },
-            is_requested: self.cause != Cause::Read,
+            is_requested: self.cause.is_requested(),
         };
         (entry.weight > 0 && !self.pinned && !self.retired).then(|| (self.class(), entry))
     }

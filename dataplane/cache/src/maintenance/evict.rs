@@ -17,6 +17,8 @@ use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 /// Rounds after which a file whose lease was recalled counts as open.
 pub(crate) const RECALL_PATIENCE: u8 = 16;
+/// Rounds that pass over a file that was read ahead. By default, a fifth of the tier is fetched in that time.
+pub(crate) const AHEAD_ROUNDS: u8 = 4;
 /// Files in use that one round returns at most, beside those that it waits for.
 const MAX_LEASED: usize = 1024;
 
@@ -115,7 +117,11 @@ impl Store {
         let Some(file) = self.table.get(id) else {
             return Some(0);
         };
-        let state = file.state.lock();
+        let mut state = file.state.lock();
+        if let Cause::Ahead(rounds @ 1..) = state.cause {
+            state.cause = Cause::Ahead(rounds - 1);
+            return None;
+        }
         if state.retired || state.is_evictable() || may_be_closed(&state) {
             return Some(page::in_blocks(state.pages.bytes(file.size())));
         }

@@ -38,6 +38,27 @@ fn add_tiny(store: &Arc<Store>, inos: std::ops::Range<u64>) {
 }
 
 #[test]
+fn files_that_are_read_ahead_wait_for_their_reader() {
+    const AHEAD: u64 = 64;
+    let fixture = fixture(2 * MIB);
+    let store = open(&fixture, u64::MAX);
+    let mut missed = 0;
+    for ino in 0..2000 {
+        store.expect_reader(&put(&store, id(ino), 100).unwrap());
+        match ino.checked_sub(AHEAD).map(|read| store.get(id(read))) {
+            Some(Some(file)) => store.record_use(&file),
+            Some(None) => missed += 1,
+            None => {}
+        }
+        if store.needs_maintenance() {
+            store.maintain();
+        }
+    }
+    assert!(store.tiers()[0].files <= 512);
+    assert_eq!(missed, 0);
+}
+
+#[test]
 fn an_idle_file_takes_less_than_100_bytes() {
     let fixture = fixture(60 * MIB);
     let store = open(&fixture, u64::MAX);
