@@ -8,7 +8,7 @@ use crate::{
     CachedFile, Store,
     file::{Cause, FileState, RetiredFile},
     index::Index,
-    policy::order::Order,
+    policy::order::{Order, Readiness},
 };
 use forebay_kv::Batch;
 use forebay_types::{FileId, PageIndex, page};
@@ -66,7 +66,7 @@ impl Store {
             }
             let victims = order
                 .lock()
-                .victims(need, &mut |id| self.evictable_bytes(id, leased));
+                .victims(need, &mut |id| self.readiness(id, leased));
             let mut retired = Vec::new();
             for file in victims.files.iter().filter_map(|id| self.find(*id)) {
                 let freed = match condemn(&file, need) {
@@ -112,23 +112,23 @@ impl Store {
         }
     }
 
-    /// The cached bytes of a file, unless it is in use. Then it is added to `leased`, if it has a lease.
-    fn evictable_bytes(&self, id: FileId, leased: &mut Vec<FileId>) -> Option<u64> {
+    /// A file that is in use is added to `leased`, if it has a lease.
+    fn readiness(&self, id: FileId, leased: &mut Vec<FileId>) -> Readiness {
         let Some(file) = self.table.get(id) else {
-            return Some(0);
+            return Readiness::Ready(0);
         };
         let mut state = file.state.lock();
         if let Cause::Ahead(rounds @ 1..) = state.cause {
             state.cause = Cause::Ahead(rounds - 1);
-            return None;
+            return Readiness::Deferred;
         }
         if state.retired || state.is_evictable() || may_be_closed(&state) {
-            return Some(page::in_blocks(state.pages.bytes(file.size())));
+            return Readiness::Ready(page::in_blocks(state.pages.bytes(file.size())));
         }
         if state.leases > 0 && leased.len() < MAX_LEASED && !leased.contains(&id) {
             leased.push(id);
         }
-        None
+        Readiness::InUse
     }
 
     /// Demotes a victim, or evicts a part of it. Returns the bytes freed; `None`: all of it has to go.

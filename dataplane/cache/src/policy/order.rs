@@ -23,6 +23,15 @@ impl Class {
 /// Where a file belongs in an order.
 pub(crate) type Place = (Class, Entry);
 
+/// Whether a file may be evicted now.
+pub(crate) enum Readiness {
+    /// That frees this many bytes.
+    Ready(u64),
+    InUse,
+    /// Not yet, but before any file of a higher class.
+    Deferred,
+}
+
 pub(crate) struct Order {
     policies: [Box<dyn Policy>; 4],
     /// For each policy, how often it has met a file in use since it last found a victim.
@@ -85,20 +94,26 @@ impl Order {
             .set(self.policies.iter().map(|policy| policy.memory()).sum());
     }
 
-    /// See [`Policy::victims`]. `weight_of` returns `None` for a file that is in use.
+    /// See [`Policy::victims`].
     pub(crate) fn victims(
         &mut self,
         mut need: u64,
-        weight_of: &mut dyn FnMut(FileId) -> Option<u64>,
+        readiness_of: &mut dyn FnMut(FileId) -> Readiness,
     ) -> Victims {
         let (mut all, mut weights) = (Victims::default(), FileMap::default());
         let classes = self.policies.iter_mut().zip(&mut self.refusals);
         for (policy, refusals) in classes.filter(|(policy, _)| !policy.is_empty()) {
+            let mut has_deferred = false;
             let mut is_evictable = |id| {
-                let weight = weight_of(id);
-                weights.extend(weight.map(|weight| (id, weight)));
-                *refusals += usize::from(weight.is_none());
-                weight.is_some()
+                match readiness_of(id) {
+                    Readiness::Ready(weight) => {
+                        weights.insert(id, weight);
+                        return true;
+                    }
+                    Readiness::InUse => *refusals += 1,
+                    Readiness::Deferred => has_deferred = true,
+                }
+                false
             };
             let victims = policy.victims(need, &mut is_evictable);
             let got = victims.files.iter().filter_map(|id| weights.get(id)).sum();
@@ -107,6 +122,10 @@ impl Order {
                 *refusals = 0;
             }
             all.files.extend(victims.files);
+            if need > 0 && has_deferred {
+                all.more = true;
+                break;
+            }
             all.more = victims.more;
             // A class whose files are all in use must not hide the next.
             if need == 0 || all.more && *refusals <= policy.len() {

@@ -74,6 +74,21 @@ fn the_lowest_priority_and_surplus_copies_are_evicted_first() {
 }
 
 #[test]
+fn a_file_that_was_read_ahead_goes_before_those_of_a_higher_priority() {
+    let fixture = Fixture::new(&fast(), 10 * MIB);
+    let store = fixture.open();
+    configure(&store, &[("cache_rules", "high:priority=high")]);
+    for (ino, key) in [(0, "high"), (1, "high"), (2, "ahead"), (3, "ahead")] {
+        put(&store, ino, key, 5 * MIB / 2);
+    }
+    for ino in [2, 3] {
+        store.expect_reader(&store.get(id(ino)).unwrap());
+    }
+    store.maintain();
+    assert_eq!(cached(&store), [0, 1]);
+}
+
+#[test]
 fn a_ttl_counts_from_the_fill_across_restarts_and_spares_pins() {
     let fixture = Fixture::new(&fast(), 10 * MIB);
     let store = fixture.open();
