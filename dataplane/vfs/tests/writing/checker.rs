@@ -20,10 +20,10 @@ pub(crate) enum Outcome {
 }
 
 impl Outcome {
-    pub(crate) fn from_error(error: Error) -> Outcome {
+    pub(crate) fn from_error(error: &Error) -> Outcome {
         match error.code {
             Code::NotFound | Code::AlreadyExists | Code::NotEmpty => Outcome::Refused(error.code),
-            _ => Outcome::from_doubt(&error),
+            _ => Outcome::from_doubt(error),
         }
     }
 

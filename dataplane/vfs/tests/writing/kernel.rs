@@ -138,7 +138,8 @@ impl Kernel {
             }
             Ok(Outcome::Done)
         };
-        done.await.unwrap_or_else(Outcome::from_error)
+        done.await
+            .unwrap_or_else(|error| Outcome::from_error(&error))
     }
 
     /// All files of a program, as `find` and `cat` show them.
