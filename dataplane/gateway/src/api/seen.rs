@@ -2,6 +2,7 @@
 
 use super::Api;
 use crate::error;
+use forebay_concurrency::Locks;
 use forebay_proto::v1::Seen;
 use forebay_types::Code;
 use forebay_vfs::Served;
@@ -15,6 +16,8 @@ pub(super) struct Reads {
     pub(super) served: Served,
     /// The objects whose last answer may have lacked headers, by the hash of their path.
     provisional: Cache<u64, ()>,
+    /// The objects that are being compared with what was read, by the same hash.
+    checks: Locks<u64>,
     hasher: RandomState,
 }
 
@@ -23,6 +26,7 @@ impl Default for Reads {
         Reads {
             served: Served::default(),
             provisional: Cache::new(PROVISIONAL),
+            checks: Locks::default(),
             hasher: RandomState::new(),
         }
     }
@@ -52,6 +56,9 @@ impl Api {
                 compared => compared.map(drop),
             }
         };
+        // Otherwise a comparison could take the upload of another request for that of an outside writer.
+        let key = self.reads.hasher.hash_one(path);
+        let _alone = self.reads.checks.take(key).await;
         let checked = self.reads.served.change(path, Served::ANYBODY, compare);
         checked.await.map_err(error::from)
     }
