@@ -155,7 +155,8 @@ mod tests {
 
     #[test]
     fn a_part_of_a_long_epoch_is_remembered_in_bounded_memory() {
-        let (mut history, mut proven) = (History::default(), 0);
+        let mut history = History::default();
+        let mut proven = 0;
         for now in 1..=3_000_000 {
             let file = id(now % 1_000_000);
             let mut ghost = history.take(file);

@@ -146,7 +146,8 @@ fn a_requested_file_is_a_resident_at_once() {
 
 #[test]
 fn many_open_files_on_trial_do_not_stop_eviction() {
-    let (mut steady, open) = (Steady::default(), 3 * VISITS as u64);
+    let mut steady = Steady::default();
+    let open = 3 * VISITS as u64;
     let requested = Entry {
         is_requested: true,
         ..entry(1)
