@@ -260,6 +260,8 @@ impl FuseHost {
         if timeout(PATIENCE, quiet).await.is_err() {
             tracing::warn!(mount_point = %shown, "files stay open; they end with this process");
             self.is_abandoned.store(true, Ordering::Relaxed);
+            // The thread that notifies the kernel has timers, and those panic once the runtime is gone.
+            self.ended.cancel();
             return Ok(());
         }
         let notifying = self.notifying;

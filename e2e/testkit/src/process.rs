@@ -294,10 +294,14 @@ impl Running {
         }
     }
 
-    /// SIGTERM, and its exit status.
+    /// SIGTERM, and its exit status. Passes its standard error on if that is a failure.
     pub fn terminate(&mut self) -> anyhow::Result<ExitStatus> {
         self.signal(Signal::TERM);
-        self.wait(END)
+        let status = self.wait(END)?;
+        if !status.success() {
+            eprintln!("forebay ended with {status}: {}", self.stderr());
+        }
+        Ok(status)
     }
 
     /// SIGKILL.

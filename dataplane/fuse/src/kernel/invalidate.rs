@@ -154,10 +154,11 @@ impl Invalidator {
             let all_again = self.expired.as_ref().map(|(at, _)| *at);
             let wake = self.runtime.block_on(async {
                 tokio::select! {
+                    biased;
                     () = ended.cancelled() => Wake::End,
-                    Some(job) = jobs.recv() => Wake::Job(job),
                     () = sleep_until(again.unwrap_or_else(Instant::now)), if again.is_some() => Wake::Again,
                     () = sleep_until(all_again.unwrap_or_else(Instant::now)), if all_again.is_some() => Wake::AllAgain,
+                    Some(job) = jobs.recv() => Wake::Job(job),
                     change = self.changes.recv() => match change {
                         Ok(change) => Wake::Change(change),
                         Err(RecvError::Lagged(_)) => Wake::Change(Invalidation::All),

@@ -461,6 +461,22 @@ fn unmounting_with_a_file_open_detaches_at_once() {
 }
 
 #[test]
+fn a_file_that_stays_open_leaves_no_thread_that_needs_the_runtime() {
+    let is_notifying = || {
+        let threads = fs::read_dir("/proc/self/task").unwrap();
+        let mut names = threads.flat_map(|thread| fs::read(thread.unwrap().path().join("comm")));
+        names.any(|name| name == b"fuse-notify\n")
+    };
+    let mut f = fixture(true);
+    f.master.add_file(ROOT, "a", 10);
+    let _open = File::open(f.mount.join("a")).unwrap();
+    until("the thread runs", is_notifying);
+    let host = f.host.take().unwrap();
+    f.runtime.block_on(host.unmount()).unwrap();
+    until("the thread has ended", || !is_notifying());
+}
+
+#[test]
 fn somebody_elses_unmount_ends_the_session() {
     let f = fixture(true);
     let host = f.host.as_ref().unwrap();
