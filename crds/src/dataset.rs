@@ -154,7 +154,7 @@ pub struct DatasetSpec {
 #[schemars(inline)]
 pub struct Write {
     /// When a changed file is stored. `through`: the under store has it when `close` returns. `back`: workers have it then,
-    /// and the under store and other nodes some seconds later.
+    /// and the under store some seconds later.
     pub mode: WriteMode,
     /// In mode `back`, the number of workers that have a file when `close` returns: 1 to 3. While fewer are reachable,
     /// `close` waits for the under store. Defaults to 2.

@@ -1311,7 +1311,7 @@ spec:
                     - cluster
                     type: string
                   mode:
-                    description: "When a changed file is stored. `through`: the under store has it when `close` returns. `back`: workers have it then, and the under store and other nodes some seconds later."
+                    description: "When a changed file is stored. `through`: the under store has it when `close` returns. `back`: workers have it then, and the under store some seconds later."
                     enum:
                     - through
                     - back

@@ -9,6 +9,7 @@ mod editing;
 mod editor;
 mod file_list;
 mod find;
+mod flush;
 mod free;
 mod load;
 mod location;
@@ -72,6 +73,7 @@ pub(crate) async fn run(dialer: &Dialer, args: FsArgs) -> Result<(), Failure> {
         FsCommand::Pin(a) => pin::run(&at(&a.path)?, true, json).await,
         FsCommand::Unpin(a) => pin::run(&at(&a.path)?, false, json).await,
         FsCommand::Sync(a) => sync::run(&at(&a.path)?, a.recursive, json).await,
+        FsCommand::Flush(a) => flush::run(&at(&a.path)?).await,
         FsCommand::Problems(a) => problems::run(dialer, &at(&a.path)?, a.limit, json).await,
         FsCommand::Retry(a) => retry::run(dialer, &at(&a.path)?, a.force, json).await,
         FsCommand::Discard(a) => discard::run(dialer, &at(&a.path)?, a.recursive, json).await,

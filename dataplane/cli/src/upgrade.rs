@@ -13,21 +13,9 @@ pub(crate) async fn run(dialer: &Dialer, args: &UpgradeArgs) -> Result<(), Failu
     let (UpgradeCommand::Status(mount) | UpgradeCommand::Finish(mount)) = &args.command;
     let master = args.cluster.master_at(dialer, &mount.path)?;
     match args.command {
-        UpgradeCommand::Status(_) => {
-            let ask = || {
-                let mut admin = master.admin();
-                async move { admin.levels(LevelsRequest {}).await }
-            };
-            let levels = master.retrying("upgrade status", ask).await;
-            show(&levels?.into_inner(), args.cluster.json);
-        }
+        UpgradeCommand::Status(_) => show(&levels(&master).await?, args.cluster.json),
         UpgradeCommand::Finish(_) => {
-            let ask = || {
-                let mut admin = master.admin();
-                async move { admin.finish_upgrade(FinishUpgradeRequest {}).await }
-            };
-            let finished = master.retrying("upgrade finish", ask).await;
-            let level = finished?.into_inner().level;
+            let level = finish(&master).await?;
             if args.cluster.json {
                 println!("{}", json!({ "level": level }));
             } else {
@@ -38,6 +26,29 @@ pub(crate) async fn run(dialer: &Dialer, args: &UpgradeArgs) -> Result<(), Failu
         }
     }
     Ok(())
+}
+
+pub(crate) async fn levels(
+    master: &forebay_client::Master,
+) -> forebay_client::Result<LevelsResponse> {
+    let ask = || {
+        let mut admin = master.admin();
+        async move { admin.levels(LevelsRequest {}).await }
+    };
+    Ok(master.retrying("upgrade status", ask).await?.into_inner())
+}
+
+/// Raises the feature level to the highest one, and returns that.
+pub(crate) async fn finish(master: &forebay_client::Master) -> forebay_client::Result<u32> {
+    let ask = || {
+        let mut admin = master.admin();
+        async move { admin.finish_upgrade(FinishUpgradeRequest {}).await }
+    };
+    Ok(master
+        .retrying("upgrade finish", ask)
+        .await?
+        .get_ref()
+        .level)
 }
 
 fn show(levels: &LevelsResponse, as_json: bool) {

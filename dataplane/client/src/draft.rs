@@ -6,7 +6,8 @@ use forebay_proto::{
     v1::DraftRow,
 };
 use forebay_types::{
-    AccessChange, Attr, Details, FileRef, Fingerprint, Ino, MountId, Name, SCRATCH_PREFIX, Xattrs,
+    Access, AccessChange, Attr, Code, Details, FileRef, Fingerprint, Ino, MountId, Name, Op,
+    SCRATCH_PREFIX, Xattrs,
 };
 
 /// A file that programs of this node write, as another process continues with it.
@@ -103,6 +104,30 @@ impl DraftRecord {
             stored: None,
             conflict: true,
             ..self.clone()
+        })
+    }
+
+    /// The operation that gives its name a content.
+    pub fn publication(
+        &self,
+        content: Fingerprint,
+        replaces: Option<Fingerprint>,
+    ) -> crate::Result<Op> {
+        let removed = || crate::Error::new(Code::Internal, "a removed file cannot be published");
+        let (parent, name) = self.place.clone().ok_or_else(removed)?;
+        Ok(Op::Publish {
+            parent,
+            name,
+            access: Access {
+                mode: self.attr.mode,
+                uid: self.attr.uid,
+                gid: self.attr.gid,
+            },
+            content,
+            mtime_ns: self.attr.mtime_ns,
+            details: self.details(),
+            replaces,
+            key: Some(self.key.clone()),
         })
     }
 

@@ -42,8 +42,8 @@ pub use draft::DraftRecord;
 pub use error::{Error, Result};
 pub use home_set::HomeSet;
 pub use local::{
-    Changes, Due, Ensured, Homes, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker,
-    Opened, OwnedFile, Reservation, StreamEvent, Upload, is_in_memory,
+    Changes, Ensured, Hold, Homes, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker,
+    Opened, Reservation, StreamEvent, Upload, is_in_memory,
 };
 pub use locks::{Held, LockSession, has_cluster_locks, sharing};
 pub use master::Master;

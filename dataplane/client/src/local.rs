@@ -5,8 +5,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_proto::v1::{LocalPut, LocalPutAhead};
 use forebay_types::{
-    AccessChange, Address, Code, ContentId, FileId, FileRef, Fingerprint, MountId, Ranges, Tag,
-    WorkerId, object::Receipt,
+    AccessChange, Address, Code, FileId, FileRef, Fingerprint, MountId, Ranges, ScratchContent,
+    Tag, WorkerId, object::Receipt,
 };
 use rustix::fs::{FsWord, fstatfs};
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
@@ -109,33 +109,27 @@ pub struct Keep {
     pub is_modified: bool,
     /// Where it has changed; `None`: anywhere.
     pub changes: Option<Changes>,
+    /// As in [`Upload`], for the version that the record continues.
+    pub edits: Option<Ranges>,
     /// Since when the under store has lacked something that was acknowledged, nanoseconds since the Unix epoch.
     pub since_ns: i64,
 }
 
-/// A question to the worker's queue of dirty files.
-#[derive(Clone, Debug)]
-pub struct Due {
-    /// The caller's dirty files that it is not committing now, oldest first; at most [`Due::MOST_FILES`].
-    pub files: Vec<OwnedFile>,
-    /// How many more it can commit at the same time.
-    pub most: usize,
-    /// The caller is about to end, so nothing waits for a later moment.
-    pub is_urgent: bool,
+/// What a worker holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Hold {
+    /// The name under which the masters may get these bytes. They must not change after that.
+    pub content: ScratchContent,
+    /// Otherwise only the under store can make it as safe as its mount promises: its mount wants that, too much is held
+    /// already, or too few workers are reachable.
+    pub is_safe: bool,
 }
 
-impl Due {
-    /// So many fit into a packet.
-    pub const MOST_FILES: usize = 1536;
-}
-
-#[derive(Clone, Debug)]
-pub struct OwnedFile {
-    pub id: ContentId,
-    /// A program has it open for writing.
-    pub is_open: bool,
-    /// Why its commit has failed since the last question.
-    pub failure: Option<String>,
+impl Hold {
+    /// A larger content may be [reclaimed](LocalWorker::reclaim_draft) for the next edit, …
+    pub const REUSED_ABOVE: u64 = 1 << 20;
+    /// … for this long.
+    pub const REUSED_WITHIN: std::time::Duration = std::time::Duration::from_secs(3);
 }
 
 /// The progress of a file that is uploaded while it is being written.
@@ -257,16 +251,20 @@ pub trait LocalWorker: Send + Sync + 'static {
         Err(cannot_write())
     }
 
-    /// Deletes an object if it has this content: an upload may have stored it without an answer.
-    async fn retract(&self, _content: Arc<File>, _from: Upload) -> Result<()> {
-        Err(cannot_write())
+    /// Holds what was written until the under store has it, on as many workers as its mount demands. If the caller closes
+    /// `content` without publishing it, the worker stores it. `None`: the caller has to upload it.
+    async fn keep_draft(&self, _content: Arc<File>, _keep: Keep) -> Result<Option<Hold>> {
+        Ok(None)
     }
 
-    /// Keeps what was written until [`LocalWorker::forget_draft`], on as many workers as its mount demands. If the caller
-    /// closes `content` before that, the worker stores it. `false`: the under store has to have the file now, because its
-    /// mount wants that, too much is kept already, or too few workers are reachable.
-    async fn keep_draft(&self, _content: Arc<File>, _keep: Keep) -> Result<bool> {
+    /// Lets the caller write into a content again that a later one has replaced. `false`: others may be reading it.
+    async fn reclaim_draft(&self, _content: Arc<File>) -> Result<bool> {
         Ok(false)
+    }
+
+    /// Makes a held content survive a power cut. `false`: only the under store can.
+    async fn sync_draft(&self, _content: Arc<File>) -> Result<bool> {
+        Ok(true)
     }
 
     /// Lets the worker send changes to other workers before [`LocalWorker::keep_draft`]. Waits for the previous ones. `false`: it
@@ -283,14 +281,9 @@ pub trait LocalWorker: Send + Sync + 'static {
         false
     }
 
-    /// The under store has what was kept, or nobody wants it any more.
+    /// Ends what was kept and never offered to the masters.
     async fn forget_draft(&self, _content: Arc<File>) -> Result<()> {
         Ok(())
-    }
-
-    /// Which of the caller's dirty files it has to commit now.
-    async fn due(&self, _ask: Due) -> Result<Vec<ContentId>> {
-        Err(cannot_write())
     }
 
     /// Fails unless the mount `present` has the path and the store of one that the masters have `lost`.
@@ -309,13 +302,8 @@ pub trait LocalWorker: Send + Sync + 'static {
     }
 
     /// Keeps content in the cache that was uploaded as `file` and does not change any more. Otherwise it would be fetched
-    /// for the next reader. With `changes`, the worker need not read the pages again that it has replicated.
-    async fn adopt(
-        &self,
-        _content: Arc<File>,
-        _file: &FileRef,
-        _changes: Option<Changes>,
-    ) -> Result<()> {
+    /// for the next reader.
+    async fn adopt(&self, _content: Arc<File>, _file: &FileRef) -> Result<()> {
         Err(cannot_write())
     }
 

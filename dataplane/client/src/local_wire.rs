@@ -1,11 +1,8 @@
 //! The requests to the worker of this node as messages.
 
-use crate::{Changes, Due, Homes, OwnedFile, Upload};
-use forebay_proto::v1::{ByteRanges, LocalChanges, LocalDue, LocalHomes, LocalUpload, local_due};
-use forebay_types::{AccessChange, ContentId, MountId, Ranges, WorkerId};
-
-/// Bytes of a failure that are sent. A packet has room for one of each commit that can run at the same time.
-const FAILURE: usize = 300;
+use crate::{Changes, DraftRecord, Homes, Keep, Upload};
+use forebay_proto::v1::{ByteRanges, LocalChanges, LocalHomes, LocalKeep, LocalUpload};
+use forebay_types::{AccessChange, MountId, Ranges, WorkerId};
 
 impl From<Upload> for LocalUpload {
     fn from(to: Upload) -> LocalUpload {
@@ -41,39 +38,30 @@ impl From<LocalUpload> for Upload {
     }
 }
 
-impl From<Due> for LocalDue {
-    fn from(ask: Due) -> LocalDue {
-        let file = |file: OwnedFile| local_due::File {
-            device: file.id.device,
-            inode: file.id.inode,
-            is_open: file.is_open,
-            failure: file
-                .failure
-                .map(|why| why[..why.floor_char_boundary(FAILURE)].to_owned()),
-        };
-        LocalDue {
-            files: ask.files.into_iter().map(file).collect(),
-            most: ask.most as u32,
-            is_urgent: ask.is_urgent,
+impl From<Keep> for LocalKeep {
+    fn from(keep: Keep) -> LocalKeep {
+        LocalKeep {
+            file: Some(keep.record.into()),
+            is_durable: keep.is_durable,
+            is_modified: keep.is_modified,
+            changes: keep.changes.map(Into::into),
+            edits: keep.edits.as_ref().map(to_wire),
+            since_ns: keep.since_ns,
         }
     }
 }
 
-impl From<LocalDue> for Due {
-    fn from(ask: LocalDue) -> Due {
-        let file = |file: local_due::File| OwnedFile {
-            id: ContentId {
-                device: file.device,
-                inode: file.inode,
-            },
-            is_open: file.is_open,
-            failure: file.failure,
-        };
-        Due {
-            files: ask.files.into_iter().map(file).collect(),
-            most: ask.most as usize,
-            is_urgent: ask.is_urgent,
-        }
+impl Keep {
+    /// `None`: the record is invalid.
+    pub fn read(keep: LocalKeep) -> Option<Keep> {
+        Some(Keep {
+            record: DraftRecord::read(keep.file?)?,
+            is_durable: keep.is_durable,
+            is_modified: keep.is_modified,
+            changes: keep.changes.map(Into::into),
+            edits: keep.edits.as_ref().map(from_wire),
+            since_ns: keep.since_ns,
+        })
     }
 }
 

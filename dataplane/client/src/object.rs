@@ -40,16 +40,35 @@ pub fn etag(content: &Fingerprint) -> String {
     format!("{:032x}-1", hash.digest128())
 }
 
+/// The ETag of a file. Where only workers have it, that is the one of its inode.
+pub fn etag_of(file: &forebay_types::FileRef) -> String {
+    match file.scratch_content() {
+        Some(_) => etag_of_inode(file.id.ino),
+        None => etag(&file.fingerprint),
+    }
+}
+
+/// The content of an inode never changes, so this satisfies `If-Match` after the upload, too.
+pub fn etag_of_inode(ino: forebay_types::Ino) -> String {
+    format!(
+        "{:032x}-1",
+        xxhash_rust::xxh3::xxh3_128(&ino.0.to_le_bytes())
+    )
+}
+
 /// The version that the store has to find for the ETag of a condition, given what it has now. One that does not match is
 /// still left to the store, which may recognize the object as that of an earlier attempt. `Stale`: it has nothing.
 pub fn precondition(
     wanted: &KeyCondition,
-    present: Option<Fingerprint>,
+    prepared: &forebay_proto::v1::PrepareResponse,
 ) -> Result<Option<Fingerprint>> {
-    match present {
+    let is_of_inode = wanted.etag == etag_of_inode(forebay_types::Ino(prepared.ino));
+    match prepared.present.clone().map(Fingerprint::from) {
         _ if wanted.etag.is_empty() => Ok(None),
         None => Err(Error::new(Code::Stale, "there is no such object")),
-        Some(present) if wanted.etag == "*" || wanted.etag == etag(&present) => Ok(Some(present)),
+        Some(present) if is_of_inode || wanted.etag == "*" || wanted.etag == etag(&present) => {
+            Ok(Some(present))
+        }
         Some(present) => Ok(Some(Fingerprint {
             etag: format!("\"{}\"", wanted.etag),
             ..present

@@ -16,6 +16,7 @@ pub struct Author {
     pub since: u64,
     pub holder: u64,
     pub extends: u64,
+    pub base: u64,
     pub seen: Option<v1::Seen>,
     pub seen_source: Option<v1::Seen>,
 }
@@ -141,6 +142,7 @@ impl Session {
                         since: author.map_or(0, |it| it.since),
                         holder: author.map_or(0, |it| it.holder),
                         extends: author.map_or(0, |it| it.extends),
+                        base: author.map_or(0, |it| it.base),
                         seen: author.and_then(|it| it.seen),
                         seen_source: author.and_then(|it| it.seen_source),
                         ..operation_to_wire(id, op.clone())

@@ -311,7 +311,6 @@ impl SocketWorker {
     fn tell(&self, socket: Arc<Socket>, call: Call) {
         let packet = LocalRequest {
             id: u64::MAX,
-            changes: None,
             call: Some(call),
         }
         .encode_to_vec();

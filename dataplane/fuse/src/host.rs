@@ -62,7 +62,7 @@ pub struct FuseHost {
     ended: CancellationToken,
     notifying: thread::JoinHandle<()>,
     /// Stores the files of mounts with `write=back`.
-    write_back: AbortOnDropHandle<()>,
+    _write_back: AbortOnDropHandle<()>,
     watchdog: Option<Watchdog>,
 }
 
@@ -204,7 +204,7 @@ impl FuseHost {
             capabilities,
             ended,
             notifying,
-            write_back,
+            _write_back: write_back,
             watchdog: None,
         })
     }
@@ -232,15 +232,6 @@ impl FuseHost {
     /// Resolves when the kernel has ended the session, because the file system was unmounted.
     pub async fn ended(&self) {
         self.ended.cancelled().await;
-    }
-
-    /// Stores the files that programs have closed and that the under store does not have yet (`write=back`). What it
-    /// does not take, and all if the caller gives up, is stored by the next start. To be called once.
-    pub async fn finish_write_back(&mut self) {
-        self.write_back.abort();
-        // It runs on until its next await, and a file that it takes from the queue meanwhile would not be stored.
-        let _aborted = (&mut self.write_back).await;
-        self.fs.volume().flush().await;
     }
 
     /// Unmounts (lazily if files are open) and waits for the session's threads, for some seconds if

@@ -154,7 +154,7 @@ impl Metrics {
         );
         registry.register(
             "pending_files",
-            "Files that programs have closed and that the under store does not have yet (write=back)",
+            "Files that programs have synced or closed, and that the masters do not know yet (write=back)",
             metrics.pending.clone(),
         );
         registry.register(

@@ -7,6 +7,7 @@ use crate::{
         daily::DailyUsage,
         freeze::FrozenList,
         lock::LockCommand,
+        outbox::OutboxStep,
         relocation::Relocate,
         rename::{RenameStep, StoreRename},
         warmup::{Following, WarmupEnd, WarmupSpec},
@@ -259,6 +260,20 @@ pub enum Command {
         /// The new fingerprint of the unchanged content of a file.
         content: Option<Box<Fingerprint>>,
     },
+    /// A client's operation that the under store has not made. The outbox gets what the store then lacks.
+    Ahead {
+        op: Op,
+        /// For a `Publish`: the inode that it continues, or 0.
+        base: Ino,
+        /// For a `Rename`: the name is that of a directory, with a limited number of names below.
+        moves_directory: bool,
+    },
+    /// Records a step in sending a row of the outbox.
+    Outbox {
+        mount: MountId,
+        key: Bytes,
+        step: OutboxStep,
+    },
 }
 
 impl Command {
@@ -267,12 +282,16 @@ impl Command {
     pub fn is_small(&self) -> bool {
         match self {
             Command::Op(_)
+            | Command::Outbox { .. }
             | Command::Made { .. }
             | Command::ChangedAccess { .. }
             | Command::SetDetails { .. }
             | Command::Deletion { .. }
             | Command::Describe { .. }
             | Command::Relocate(_) => true,
+            Command::Ahead {
+                moves_directory, ..
+            } => !moves_directory,
             Command::Renamed(rename) => rename.is_of_file(),
             Command::Legacy(change) => change.successor().is_small(),
             _ => false,
@@ -284,6 +303,7 @@ impl Command {
     pub fn level(&self) -> Level {
         // No wildcard: a new command must name a level that no release has.
         match self {
+            Command::Ahead { .. } | Command::Outbox { .. } => Level::OUTBOX,
             Command::SetTopAccess { .. } | Command::ChangedAccess { .. } => Level::STORED_ACCESS,
             Command::UpsertEntries { entries, .. } | Command::FinishSync { entries, .. }
                 if entries.iter().any(|entry| entry.kind.access().is_some()) =>

@@ -41,6 +41,7 @@ pub use table::{
     era::{Era, Loss},
     freeze::{Freeze, FrozenList},
     lock::{HolderState, LockChange, LockCommand, LockHolder, LockPlan, LockRows, LockTable},
+    outbox::{Moment, OutboxRow, OutboxStep, SendFailure, Sent, Wanted},
     policy::StoredPolicy,
     relocation::{Relocate, Relocation, RelocationState},
     rename::{BackgroundRename, Moved, ObjectCopy, RenameStep, StoreRename},

@@ -217,6 +217,7 @@ impl Meta {
     pub fn record_loss(&self, source: Option<String>, now_ns: i64, chance: u64) -> Result<u64> {
         self.commit_together(&mut self.applying.lock(), |txn| {
             apply::era::start_after_loss(txn, source, now_ns, chance);
+            apply::outbox::follow::forget_all(txn)?;
             apply::relocation::forget_unfinished(txn)
         })?;
         self.flush()

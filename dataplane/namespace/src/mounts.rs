@@ -147,6 +147,13 @@ impl Mounts {
                 .any(|(_, rename)| rename.mount == id)
             {
                 ("has not finished renaming a directory", "wait for that")
+            } else if self.meta.outbox(id, b"")?.iter().any(|(_, row)| {
+                row.wanted == forebay_meta::Wanted::Nothing || row.wanted.copied_key().is_some()
+            }) {
+                (
+                    "has removals or renames that its store lacks",
+                    "wait for them",
+                )
             } else {
                 return Ok(());
             };

@@ -7,6 +7,7 @@
 use super::sync::{Asker, Call, Sync};
 use crate::{
     arrays::Arrays,
+    change::outbox::is_ahead,
     error::{Error, Result},
     live::Live,
     paths::{prefix_in, segments},
@@ -213,7 +214,9 @@ impl Namespace {
     /// name. `replaced`: somebody has found other content there.
     pub async fn is_current(&self, ino: Ino, replaced: bool) -> Result<bool> {
         let Placed { dir, .. } = self.meta.attr_within(ino)?.ok_or_else(|| unknown(ino))?;
-        if let Some((dir, state)) = dir {
+        if let Some((dir, state)) = dir
+            && !self.meta.is_elsewhere(ino)?
+        {
             self.sync.confirm(ino, dir, &state, replaced).await?;
         }
         Ok(self.meta.parent(ino)?.is_some())
@@ -223,6 +226,7 @@ impl Namespace {
     /// user.
     pub async fn require_readable(&self, ino: Ino) -> Result<()> {
         let file = self.meta.file_ref(ino)?;
+        let file = file.filter(|it| it.scratch_content().is_none());
         let Some(file) = file.filter(|it| it.size() > 0 && is_of_directory(&it.fingerprint)) else {
             return Ok(());
         };
@@ -368,21 +372,41 @@ impl Namespace {
             [prefix, name.as_bytes()].concat().into(),
             Fingerprint::default(),
         );
-        Ok(FileRef {
+        let file = FileRef {
             live: self.live.of(&self.meta, &file),
             ..file
-        })
+        };
+        self.require_writable(&file).map(|()| file)
     }
 
-    /// The same as [`Namespace::file`] for a client that is going to replace the content under that key.
-    pub fn file_to_write(&self, ino: Ino) -> Result<FileRef> {
-        let file = self.file(ino, false)?;
-        require_renamed(
-            &self.meta,
-            Some(file.mount),
-            &[&file.key, b"/".as_slice()].concat(),
-        )?;
+    /// The same as [`Namespace::file`] for a client that is going to replace the content. It has the key of its name,
+    /// wherever its bytes are.
+    pub fn file_to_write(&self, ino: Ino, open: bool) -> Result<FileRef> {
+        let mut file = self.file(ino, open)?;
+        if self.meta.is_elsewhere(ino)?
+            && let Some((dir, name)) = self.meta.parent(ino)?
+            && let Some(dir) = self.meta.dir_state(dir)?
+        {
+            file.key = [&dir.prefix, name.as_bytes()].concat().into();
+            self.sign([&mut file]);
+        }
+        if !open {
+            let prefix = [&file.key, b"/".as_slice()].concat();
+            require_renamed(&self.meta, Some(file.mount), &prefix)?;
+            self.require_writable(&file)?;
+        }
         Ok(file)
+    }
+
+    /// A file that goes straight to the store has to wait for the row of its key, which is from before a change of options.
+    fn require_writable(&self, file: &FileRef) -> Result<()> {
+        let row = self.meta.outbox_row(file.mount, &file.key)?;
+        let is_held = file.live.is_some() || is_ahead(&self.meta, Some(file.mount));
+        if !is_held && row.is_some_and(|row| !row.wanted.is_held() && !row.is_refused()) {
+            let text = "the store is still getting an earlier change of the name";
+            return Err(Error::new(Code::Renaming, text));
+        }
+        Ok(())
     }
 
     /// Fails while the under store is following a rename of a directory, or of one above or below it.

@@ -23,8 +23,10 @@ impl Level {
     pub const FLOOR: Level = Level(3);
     /// From here on, the tree has the modes and owners that directories and HDFS report.
     pub const STORED_ACCESS: Level = Level(4);
+    /// From here on, mounts with `write=back` change the tree first, and the outbox has what their stores lack.
+    pub const OUTBOX: Level = Level(5);
     /// The highest level that this version knows.
-    pub const HIGHEST: Level = Level::STORED_ACCESS;
+    pub const HIGHEST: Level = Level::OUTBOX;
 
     /// Why a process that knows only this level cannot run beside this version, and what to do.
     pub fn refuse_peer(self, peer: impl fmt::Display) -> Option<String> {

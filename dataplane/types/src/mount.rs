@@ -99,6 +99,11 @@ impl<C: PartialEq> MountSpec<C> {
         mode.is_some_and(|mode| mode == WRITE_BACK)
     }
 
+    /// Whether its tree changes before its store, once the feature level allows that.
+    pub fn goes_ahead(&self) -> bool {
+        self.writes_back() && !self.is_isolated()
+    }
+
     /// The globs of its [live files](crate::LiveFiles).
     pub fn live(&self) -> Option<&str> {
         self.options

@@ -49,6 +49,11 @@ impl ScratchContent {
         )
     }
 
+    /// Whether a version of a file in a mount with an under store may be one that a worker holds.
+    pub fn may_be_held(version: &Fingerprint, mount: MountId) -> bool {
+        ScratchContent::of(version).is_some_and(|content| content.mount == mount)
+    }
+
     /// The reverse of [`ScratchContent::fingerprint`]. Only for files of scratch mounts: S3 has etags of the same form,
     /// which the masters store compactly.
     pub fn of(fingerprint: &Fingerprint) -> Option<ScratchContent> {

@@ -136,6 +136,7 @@ impl Worker {
                 shutdown,
             );
             engine.uploads.moves.ask(master.patient());
+            engine.dirty.master.get_or_init(|| master.clone());
             engine.dirty.load().await?;
             metrics::dirty::register(registry, &engine);
             maintenance::start(engine.clone(), shutdown);
@@ -255,6 +256,14 @@ impl Worker {
     /// write through.
     pub async fn drain(&self) {
         self.engine.dirty.drain().await;
+    }
+
+    /// Deletes the contents that no file needs any more. Otherwise the next start does.
+    pub async fn collect(&self) {
+        let mut collector = Collector::new(self.engine.clone(), self.master.clone());
+        if let Err(error) = collector.collect_all().await {
+            tracing::debug!(%error, "cannot delete the contents of stored files");
+        }
     }
 
     /// Waits until other workers have its scratch files, if it is being drained or its tiers end with it.

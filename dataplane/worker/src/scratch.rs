@@ -10,6 +10,7 @@ use crate::{
 use forebay_client::{Error, Master, Result, Upload, call::error_of};
 use forebay_proto::{MAX_COLLECTED, v1::CollectRequest};
 use forebay_types::{Code, FileRef, Fingerprint, MountId, ScratchContent, error::chain};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, future::ok, stream};
 use std::{
     collections::{BTreeSet, HashMap},
     fs::File,
@@ -21,6 +22,10 @@ use tokio::time::sleep;
 
 /// Pause between collections.
 const COLLECTION: Duration = Duration::from_secs(1);
+/// Programs may be waiting for the end of held files.
+const HELD_COLLECTION: Duration = Duration::from_millis(200);
+/// Contents that are deleted with their replicas at the same time.
+const RELEASES: usize = 32;
 /// Pause between sweeps.
 const SWEEP: Duration = Duration::from_hours(1);
 /// How long a content must be unknown to the masters before it is deleted. A writer tries to publish it for a minute.
@@ -90,8 +95,14 @@ impl Drafts {
     /// Opens a content of `size` bytes. `Stale`: it was deleted, or lost with its tier.
     pub(crate) async fn open_scratch(&self, name: ScratchContent, size: u64) -> Result<Arc<File>> {
         let store = self.store.clone();
-        let opened = self.disk.run(move || store.scratch.open(name)).await;
-        let Some(content) = opened.map_err(|error| Error::new(Code::Internal, chain(&error)))?
+        let held = self.held.lock().share(name.id).map(|entry| entry.content);
+        let opened = self.disk.run(move || match held {
+            Some(id) => store.dirty.open(id).map_err(|error| chain(&error)),
+            None => store.scratch.open(name).map_err(|error| chain(&error)),
+        });
+        let Some(content) = opened
+            .await
+            .map_err(|why| Error::new(Code::Internal, why))?
         else {
             let text = format!("scratch content {name} was deleted, or lost with its cache tier");
             return Err(Error::new(Code::Stale, text));
@@ -131,8 +142,14 @@ impl Collector {
     /// Never ends.
     pub(crate) async fn run(mut self) {
         loop {
-            sleep(COLLECTION).await;
-            if (self.engine.store.scratch.has_any() || !self.deleted.is_empty())
+            let holds_files = !self.engine.dirty.table.lock().is_empty();
+            sleep(if holds_files {
+                HELD_COLLECTION
+            } else {
+                COLLECTION
+            })
+            .await;
+            if (holds_files || self.engine.store.scratch.has_any() || !self.deleted.is_empty())
                 && let Err(error) = self.round().await
             {
                 tracing::debug!(%error, "cannot delete the contents of removed scratch files; retrying");
@@ -140,8 +157,13 @@ impl Collector {
         }
     }
 
-    async fn round(&mut self) -> Result<()> {
+    pub(crate) async fn collect_all(&mut self) -> Result<()> {
         while self.collect(&[]).await?.0 >= MAX_COLLECTED {}
+        Ok(())
+    }
+
+    async fn round(&mut self) -> Result<()> {
+        self.collect_all().await?;
         let mounts: BTreeSet<_> = self.engine.sources.view().mounts.keys().copied().collect();
         if let Some((at, known)) = &mut self.swept
             && at.elapsed() < SWEEP
@@ -184,6 +206,15 @@ impl Collector {
         self.deleted.drain(..reported);
         let answer = answer.into_inner();
         let garbage: Vec<_> = answer.garbage.into_iter().map(Into::into).collect();
+        let dirty = &self.engine.dirty;
+        let release = |content| async move {
+            let is_released = dirty.release(content).await?;
+            Result::Ok(is_released.then_some(content))
+        };
+        let released = stream::iter(garbage)
+            .map(release)
+            .buffer_unordered(RELEASES);
+        let garbage: Vec<_> = released.try_filter_map(ok).try_collect().boxed().await?;
         let count = garbage.len();
         self.deleted.extend(&garbage);
         self.delete(garbage).await;

@@ -82,15 +82,15 @@ fn refused_commands_say_why_and_change_nothing() {
 }
 
 #[test]
-fn a_directory_with_dirty_files_is_not_removed() {
+fn a_directory_is_removed_with_the_files_that_the_store_refuses() {
     let [store, _] = Store::both(BACK);
     store.put("dir/stored", b"x");
     let (_local, world) = (store.mount(), &store.world);
-    let _refusing = world
-        .server
-        .inject(Fault::new(Effect::AccessDenied).on(Op::Put));
+    let refusal = Fault::new(Effect::AccessDenied)
+        .on(Op::Put)
+        .below("dir/dirty");
+    let _refusal = world.server.inject(refusal);
     fs::write(world.at("dir/dirty"), "x").unwrap();
-    let line = refusal(world, &["rm", "-r", "/dir"]);
-    assert!(line.contains("waiting for the under store"), "{line}");
-    assert_eq!(store.keys(), ["dir/stored"]);
+    world.fs_at_master(&["rm", "-r", "/dir"]).output().unwrap();
+    assert_eq!(store.keys(), [""; 0]);
 }

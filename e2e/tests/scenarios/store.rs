@@ -153,6 +153,13 @@ impl Store {
         objects.into_iter().map(|(key, _)| key).collect()
     }
 
+    /// Waits until it has what the mount shows.
+    pub(crate) fn flush(&self) {
+        if self.options == BACK {
+            self.world.fs_at_master(&["flush", "/"]).output().unwrap();
+        }
+    }
+
     /// At once, or soon with `write=back`.
     #[track_caller]
     pub(crate) fn assert_has(&self, key: &str, bytes: impl AsRef<[u8]>) {

@@ -5,13 +5,11 @@ use crate::{
     world::{BUCKET, eventually},
     writing::{BACK, PATIENCE, noise},
 };
-use forebay_testkit::{
-    http, port,
-    s3::{Effect, Fault, Op},
-};
+use forebay_testkit::s3::{Effect, Fault, Op};
 use std::{
     fs::{self, File, OpenOptions},
     io::Write as _,
+    os::unix::fs::MetadataExt as _,
     time::{Duration, Instant},
 };
 
@@ -216,22 +214,120 @@ fn what_waits_finds_its_bucket_again() {
 }
 
 #[test]
-fn a_refused_rename_of_its_directory_leaves_no_file_counted_as_dirty() {
+fn no_change_of_a_name_waits_for_the_store() {
+    let store = Store::bucket(BACK);
+    let at = |name: &str| store.world.at(name);
+    for key in ["a", "b", "gone", "old/in/file"] {
+        store.put(key, key.as_bytes());
+    }
+    let _local = store.mount();
+    let changes = [Op::Put, Op::Delete];
+    let down = changes.map(|op| store.world.server.inject(Fault::new(Effect::Hold).on(op)));
+    fs::create_dir_all(at("new/empty")).unwrap();
+    fs::write(at("new/file"), "new").unwrap();
+    fs::rename(at("new"), at("moved")).unwrap();
+    fs::rename(at("old"), at("moved/old")).unwrap();
+    fs::rename(at("b"), at("c")).unwrap();
+    fs::rename(at("a"), at("b")).unwrap();
+    fs::write(at("a"), "another").unwrap();
+    fs::remove_file(at("gone")).unwrap();
+    let files = [
+        ("a", "another"),
+        ("b", "a"),
+        ("c", "b"),
+        ("moved/file", "new"),
+        ("moved/old/in/file", "old/in/file"),
+    ];
+    for (name, text) in files {
+        assert_eq!(fs::read_to_string(at(name)).unwrap(), text);
+    }
+    assert_eq!(store.keys(), ["a", "b", "gone", "old/in/file"]);
+
+    drop(down);
+    store.flush();
+    assert_eq!(
+        store.keys(),
+        [
+            "a",
+            "b",
+            "c",
+            "moved/empty/",
+            "moved/file",
+            "moved/old/in/file"
+        ]
+    );
+    for (name, text) in files {
+        assert_eq!(store.get(name).unwrap(), text.as_bytes());
+    }
+}
+
+#[test]
+fn names_can_be_swapped_before_the_store_has_followed() {
+    let store = Store::bucket(BACK);
+    let at = |name: &str| store.world.at(name);
+    for key in ["dir/a", "dir/b"] {
+        store.put(key, key.as_bytes());
+    }
+    let _local = store.mount();
+    for (from, to) in [
+        ("dir", "tmp"),
+        ("tmp/a", "tmp/c"),
+        ("tmp/b", "tmp/a"),
+        ("tmp/c", "tmp/b"),
+        ("tmp", "dir"),
+    ] {
+        fs::rename(at(from), at(to)).unwrap();
+    }
+    store.flush();
+    assert_eq!(store.keys(), ["dir/a", "dir/b"]);
+    store.assert_has("dir/a", "dir/b");
+    store.assert_has("dir/b", "dir/a");
+}
+
+#[test]
+fn a_rename_that_the_store_refuses_keeps_its_source_and_can_be_discarded() {
     let store = Store::bucket(BACK);
     let world = &store.world;
-    let address = port::reserve().unwrap().to_string();
-    store.put("full/file", b"");
-    let _local = store.mount_with(&["--http", &address]);
-    fs::create_dir(world.at("dir")).unwrap();
-    // The queue waits for a while after this failure, so the rename uploads the file.
-    let refusal = Fault::new(Effect::AccessDenied).on(Op::Put).times(1);
-    let refusal = world.server.inject(refusal);
-    fs::write(world.at("dir/file"), "data").unwrap();
-    assert!(refusal.wait_for_hits(1, PATIENCE));
-    fs::rename(world.at("dir"), world.at("full")).unwrap_err();
-    assert_eq!(store.get("dir/file").unwrap(), b"data");
-    eventually("no file is counted", PATIENCE, || {
-        let (_, metrics) = http::get(&address, "/metrics").unwrap();
-        http::metric(&metrics, "forebay_fuse_pending_files") as u64 == 0
+    store.put("old", b"precious");
+    let _local = store.mount();
+    let _refusal = world
+        .server
+        .inject(Fault::new(Effect::AccessDenied).on(Op::Put));
+    fs::rename(world.at("old"), world.at("new")).unwrap();
+    assert!(crate::editing::refusal(world, &["flush", "/"]).contains("fs problems"));
+    assert!(
+        world
+            .fs(&["problems"], "")
+            .contains("cannot give a file this name")
+    );
+    assert_eq!(fs::read(world.at("new")).unwrap(), b"precious");
+
+    eventually("it is discarded between two attempts", PATIENCE, || {
+        world.fs_at_master(&["discard", "/new"]).output().is_ok()
     });
+    store.flush();
+    assert_eq!(store.keys(), ["old"]);
+    eventually("the mount shows the store", PATIENCE, || {
+        world.at("old").exists() && !world.at("new").exists()
+    });
+}
+
+#[test]
+fn an_upload_changes_neither_the_number_nor_the_times_of_a_file() {
+    for store in Store::both(BACK) {
+        let _local = store.mount();
+        let path = store.world.at("file");
+        fs::write(&path, "content").unwrap();
+        crate::writing::await_closed(&path);
+        let shown = || {
+            let file = fs::metadata(&path).unwrap();
+            (file.ino(), file.mtime_nsec(), file.ctime_nsec())
+        };
+        let before = shown();
+        store.flush();
+        store.world.fs(&["sync"], "");
+        assert_eq!(shown(), before);
+        assert_eq!(fs::read(&path).unwrap(), b"content");
+        assert_eq!(store.world.server.stats().get, 0);
+    }
 }

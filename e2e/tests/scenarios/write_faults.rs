@@ -98,19 +98,29 @@ fn unsent_files_are_listed_and_then_retried_or_discarded() {
 }
 
 #[test]
-fn dirty_files_that_fail_are_listed_but_not_discarded() {
+fn dirty_files_that_fail_are_listed_until_they_are_stored_removed_or_discarded() {
     let [store, _] = Store::both(BACK);
     let (_local, world) = (store.mount(), &store.world);
     let denied = world
         .server
         .inject(Fault::new(Effect::AccessDenied).on(Op::Put));
-    fs::write(world.at("file"), "acknowledged").unwrap();
-    eventually("it is listed", PATIENCE, || {
-        world.fs(&["problems"], "").contains("retrying")
+    for name in ["stored", "removed", "discarded"] {
+        fs::write(world.at(name), "acknowledged").unwrap();
+    }
+    let listed = || world.fs(&["problems"], "").matches("retrying").count();
+    eventually("they are listed", PATIENCE, || listed() == 3);
+    fs::remove_file(world.at("removed")).unwrap();
+    eventually("it is discarded between two attempts", PATIENCE, || {
+        world
+            .fs_at_master(&["discard", "/discarded"])
+            .output()
+            .is_ok()
     });
-    assert!(refusal(world, &["discard", "/file"]).contains("retried automatically"));
+    eventually("one is left", PATIENCE, || listed() == 1);
     denied.lift();
-    store.assert_has("file", "acknowledged");
+    store.flush();
+    assert_eq!(store.keys(), ["stored"]);
+    store.assert_has("stored", "acknowledged");
 }
 
 #[test]

@@ -49,17 +49,24 @@ impl DirtyFiles {
         Ok(None)
     }
 
-    /// Gives a file of [`Store::create_draft`](crate::Store::create_draft) a name on its tier, and keeps `record` beside it, in place of an earlier
-    /// one. With `is_durable`, both survive a power cut. Returns `false` if the tier cannot do that, or has too much of
-    /// such content already.
+    /// Whether a file of [`Store::create_draft`](crate::Store::create_draft) may wait on its tier: that has not too much of
+    /// such content, and survives a power cut if it has to.
+    pub fn has_room(&self, content: &File, is_durable: bool) -> bool {
+        let tier = beside(&self.tiers, content).find(|tier| !tier.is_faulty());
+        tier.zip(content.metadata().ok())
+            .is_some_and(|(tier, file)| {
+                let forgets = is_durable && tier.medium == Medium::Mem;
+                !forgets && tier.admits_pending(file.ino(), file.len())
+            })
+    }
+
+    /// Gives such a file a name on its tier, and keeps `record` beside it, in place of an earlier one. With `is_durable`,
+    /// both survive a power cut. Returns `false` if the tier cannot name it.
     pub fn keep(&self, content: &File, record: &[u8], is_durable: bool) -> Result<bool, Error> {
         let tier = beside(&self.tiers, content).find(|tier| !tier.is_faulty());
         let tier = tier.ok_or(Error::NoSpace(0))?;
         let metadata = content.metadata().map_err(|error| tier.fail(error, 0))?;
-        let forgets = is_durable && tier.medium == Medium::Mem;
-        if forgets || !tier.count_pending(metadata.ino(), metadata.len()) {
-            return Ok(false);
-        }
+        tier.count_pending(metadata.ino(), metadata.len());
         match tier.device().keep_pending(content, record, is_durable) {
             Ok(()) => Ok(true),
             Err(error) => {

@@ -297,24 +297,24 @@ impl Tier {
         });
     }
 
-    /// Counts a file that its under store does not have yet, or its new size. Returns `false` if such files would take
-    /// more than half of the tier.
-    pub(crate) fn count_pending(&self, file: u64, bytes: u64) -> bool {
+    /// Whether files that their under stores do not have yet would take at most half of the tier with this one.
+    pub(crate) fn admits_pending(&self, file: u64, bytes: u64) -> bool {
+        let total = self.pending_bytes.load(Relaxed) + bytes;
+        bytes == 0
+            || total <= self.limit.load(Relaxed) / 2
+            || self.pending.lock().contains_key(&file)
+    }
+
+    /// Counts such a file, or its new size.
+    pub(crate) fn count_pending(&self, file: u64, bytes: u64) {
         let mut pending = self.pending.lock();
-        let before = pending.get(&file).copied();
+        let before = pending.insert(file, bytes);
         let total = self.pending_bytes.load(Relaxed) - before.unwrap_or(0) + bytes;
-        let is_too_much = total > self.limit.load(Relaxed) / 2;
-        // An empty file may be a marker, which must not be stored before its data.
-        if before.is_none() && is_too_much && bytes > 0 {
-            return false;
-        }
-        pending.insert(file, bytes);
         self.pending_bytes.store(total, Release);
         drop(pending);
         if self.watermarks.is_high(self.usage()) {
             self.signal.raise();
         }
-        true
     }
 
     /// The under store has a file, or nobody wants it any more.

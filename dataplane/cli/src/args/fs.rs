@@ -40,11 +40,13 @@ pub(crate) enum FsCommand {
     Unpin(PathArgs),
     /// Synchronize metadata with the under store now
     Sync(SyncArgs),
+    /// Wait until the under store has all changes at or below a path
+    Flush(PathArgs),
     /// List files that could not be uploaded, and keys that cannot be represented as files
     Problems(ProblemsArgs),
     /// Upload the unsent files at or below a path (see 'problems')
     Retry(RetryArgs),
-    /// Delete unsent files for good (see 'problems')
+    /// Give up unsent files, and changes that the under store refuses (see 'problems')
     Discard(DiscardArgs),
     /// Upload a local file to a writable mount
     Put(PutArgs),

@@ -15,7 +15,21 @@ pub(super) async fn run(
     recursive: bool,
     json: bool,
 ) -> Result<(), Failure> {
-    let (pool, files) = FailedUploads::list(dialer, target).await?.unsent(target)?;
+    let print = |path: &str| {
+        if json {
+            println!("{}", json!({"path": path}));
+        } else {
+            println!("discarded {path}");
+        }
+    };
+    let changes = discard_changes(target, recursive).await?;
+    for path in &changes {
+        print(&shown(path));
+    }
+    let (pool, files) = match FailedUploads::list(dialer, target).await?.unsent(target) {
+        Err(_) if !changes.is_empty() => return Ok(()),
+        unsent => unsent?,
+    };
     if !recursive && files.iter().any(|unsent| unsent.file.path != target.path) {
         let path = target.shown();
         return Err(Failure::usage(format!(
@@ -26,11 +40,26 @@ pub(super) async fn run(
         let path = shown(&file.path);
         let discarded = pool.unsent(&worker).discard(id).await;
         discarded.map_err(|status| error_of(&worker, &format!("deletion of {path}"), &status))?;
-        if json {
-            println!("{}", json!({"path": path}));
-        } else {
-            println!("discarded {path}");
-        }
+        print(&path);
     }
     Ok(())
+}
+
+/// Returns the paths of the changes that the under store has refused.
+async fn discard_changes(target: &Target, recursive: bool) -> Result<Vec<bytes::Bytes>, Failure> {
+    let ask = || {
+        let mut admin = target.master.admin();
+        let path = target.path.clone();
+        async move {
+            admin
+                .discard(forebay_proto::v1::PathRequest { path, recursive })
+                .await
+        }
+    };
+    Ok(target
+        .master
+        .retrying("discard", ask)
+        .await?
+        .into_inner()
+        .paths)
 }

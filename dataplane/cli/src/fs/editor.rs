@@ -6,7 +6,6 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_client::{Master, Session, TopologyCache};
-use forebay_proto::v1::DirtyRequest;
 use forebay_types::{Access, Attr, FileKind, Name, Op};
 use forebay_vfs::Namespace;
 use std::{ffi::OsStr, fmt::Display, os::unix::ffi::OsStrExt, path::Path};
@@ -120,8 +119,7 @@ impl Editor {
             .map_err(|error| entry.failure(error))
     }
 
-    /// Fails if the entry is or contains a mount point, or if nodes have dirty files there: those would come back under
-    /// their old names.
+    /// Fails if the entry is or contains a mount point.
     pub(super) async fn check_movable(&self, entry: &Entry) -> Result<(), Failure> {
         let path = Path::new(OsStr::from_bytes(&entry.path));
         let topology = TopologyCache::new(self.master.clone()).get().await?;
@@ -135,13 +133,6 @@ impl Editor {
                 mount.path
             )));
         }
-        let request = DirtyRequest {
-            path: entry.path.clone(),
-            fresh: true,
-        };
-        match self.namespace.dirty(request).await? {
-            Some(dirty) => Err(entry.failure(format!("{dirty}: try again later"))),
-            None => Ok(()),
-        }
+        Ok(())
     }
 }

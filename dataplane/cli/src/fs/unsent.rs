@@ -65,7 +65,7 @@ impl FailedUploads {
         let why = if files.is_empty() {
             "see 'forebay fs problems'"
         } else {
-            "dirty ones are retried automatically until they are removed in the mount"
+            "dirty ones are retried automatically"
         };
         let unsent = |(worker, file): (_, UnsentFile)| {
             Some(Unsent {

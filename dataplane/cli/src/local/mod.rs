@@ -16,7 +16,7 @@ use crate::{
     freezing::await_frozen,
     process::{prepare, print_ready},
     signal::StopSignals,
-    tier_arg,
+    tier_arg, upgrade,
 };
 use background::Background;
 use forebay_config::{FuseConfig, GatewayConfig, WorkerConfig};
@@ -127,7 +127,7 @@ async fn serve(
     }
     let mut unmounted = signal(umount::SIGNAL)?;
     let starting = start(plan, sockets, master, dialer, &mut registry, shutdown);
-    let (_worker, host, gateway) = tokio::select! {
+    let (worker, host, gateway) = tokio::select! {
         started = starting => started?,
         () = stop.wait() => return Ok(()),
     };
@@ -168,10 +168,11 @@ async fn serve(
             () = stop.wait() => {}
         }
     }
-    let Some(mut host) = host else { return stopped };
+    let Some(host) = host else { return stopped };
     if stopped.is_ok() {
         finish_renames(plan, &host, stop).await;
-        stopped = finish_write_back(&mut host, stop).await;
+        stopped = finish_write_back(plan, &host, stop).await;
+        worker.collect().await;
     }
     host.unmount().await?;
     stopped
@@ -208,28 +209,44 @@ async fn finish_renames(plan: &Plan, host: &FuseHost, stop: &mut StopSignals) {
 }
 
 /// Stores what programs have written to mounts with `write=back`. The next signal leaves that to the next start.
-/// Fails if files are left, because a script may delete the cache after a success.
-async fn finish_write_back(host: &mut FuseHost, stop: &mut StopSignals) -> Result<(), Failure> {
+/// Fails if something is left, because a script may delete the cache after a success.
+async fn finish_write_back(
+    plan: &Plan,
+    host: &FuseHost,
+    stop: &mut StopSignals,
+) -> Result<(), Failure> {
+    let volume = host.fs().volume();
     // What is open is in the cache then, too.
-    host.fs().volume().save_all().await;
-    let files = host.fs().volume().dirty_files();
-    if files == 0 {
-        return Ok(());
-    }
-    tracing::info!(
-        files,
-        "storing what was written; interrupt again to leave it to the next start"
-    );
-    tokio::select! {
-        () = host.finish_write_back() => {}
-        () = stop.wait() => {}
-    }
-    match host.fs().volume().dirty_files() {
-        0 => Ok(()),
-        left => Err(Failure::run(format!(
-            "the under store lacks {left} of the files that were written: keep the cache, and start the same mount again to store them"
-        ))),
-    }
+    volume.save_all().await;
+    let mut flushed = pin!(async {
+        for mount in plan.mounts.iter().filter(|mount| mount.is_writable()) {
+            let top = host
+                .fs()
+                .namespace()
+                .resolve(&mount.path.clone().into())
+                .await?;
+            volume.flush(top.attr.ino).await?;
+        }
+        forebay_client::Result::Ok(())
+    });
+    let waited = async {
+        if let Ok(flushed) = timeout(Duration::from_secs(1), &mut flushed).await {
+            return flushed;
+        }
+        tracing::info!("storing what was written; interrupt again to leave it to the next start");
+        flushed.await
+    };
+    let why = tokio::select! {
+        flushed = waited => match flushed {
+            Ok(()) if volume.dirty_files() == 0 => return Ok(()),
+            Ok(()) => "the masters refuse a file".to_owned(),
+            Err(error) => error.message,
+        },
+        () = stop.wait() => "interrupted".to_owned(),
+    };
+    Err(Failure::run(format!(
+        "the under store lacks some of what was written ({why}): keep the cache, and start the same mount again to store it"
+    )))
 }
 
 async fn start(
@@ -247,6 +264,16 @@ async fn start(
             mount,
         )
         .await?;
+    }
+    if plan
+        .mounts
+        .iter()
+        .any(forebay_types::MountSpec::has_dirty_files)
+    {
+        let leader = forebay_client::Master::new(dialer, master.address());
+        if upgrade::levels(&leader).await?.level < forebay_types::Level::OUTBOX.0 {
+            upgrade::finish(&leader).await?;
+        }
     }
     let quarter = plan.memory / 4;
     let worker = WorkerConfig {

@@ -2,19 +2,17 @@
 
 use super::{OPEN, SocketWorker, pack};
 use crate::{
-    Changes, DraftRecord, Due, Ensured, Homes, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker,
+    Changes, DraftRecord, Ensured, Hold, Homes, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker,
     Opened, Reservation, Result, StreamEvent, Upload, is_in_memory,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_proto::v1::{
-    DraftRow, LocalEnsure, LocalForget, LocalIdentify, LocalKeep, LocalLoad, LocalOpen, LocalPut,
-    LocalPutAhead, LocalRequest, LocalRescue, LocalReserve, LocalSendAhead, LocalStream,
-    LocalSuccessor, LocalTagged, local_request::Call,
+    DraftRow, LocalEnsure, LocalForget, LocalIdentify, LocalLoad, LocalOpen, LocalPut,
+    LocalPutAhead, LocalReclaim, LocalRescue, LocalReserve, LocalSendAhead, LocalStream,
+    LocalSuccessor, LocalSync, LocalTagged, local_request::Call,
 };
-use forebay_types::{
-    Code, ContentId, FileId, FileRef, Fingerprint, MountId, Tag, WorkerId, object::Receipt,
-};
+use forebay_types::{Code, FileId, FileRef, Fingerprint, MountId, Tag, WorkerId, object::Receipt};
 use std::{
     ffi::OsString, fs::File, ops::Range, os::unix::ffi::OsStringExt, path::PathBuf, sync::Arc,
     time::Duration,
@@ -140,20 +138,34 @@ impl LocalWorker for SocketWorker {
         self.store(Call::Put(to), &content).await
     }
 
-    async fn retract(&self, content: Arc<File>, from: Upload) -> Result<()> {
-        let call = Call::Retract(from.into());
-        self.call_again(call, Some(&content)).await.map(drop)
+    async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<Option<Hold>> {
+        let answer = match self
+            .call_again(Call::Hold(keep.into()), Some(&content))
+            .await
+        {
+            // During an upgrade, files go straight to the store.
+            Err(error) if error.code == Code::Unsupported => return Ok(None),
+            answer => answer?.0,
+        };
+        Ok(answer.held.map(|content| Hold {
+            content: content.into(),
+            is_safe: answer.is_kept,
+        }))
     }
 
-    async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
-        let call = Call::Keep(LocalKeep {
-            file: Some(keep.record.into()),
-            is_durable: keep.is_durable,
-            is_modified: keep.is_modified,
-            changes: keep.changes.map(Into::into),
-            since_ns: keep.since_ns,
-        });
-        Ok(self.call_again(call, Some(&content)).await?.0.is_kept)
+    async fn reclaim_draft(&self, content: Arc<File>) -> Result<bool> {
+        let call = Call::Reclaim(LocalReclaim {});
+        Ok(self.call(call, Some(&content)).await?.0.is_kept)
+    }
+
+    async fn sync_draft(&self, content: Arc<File>) -> Result<bool> {
+        match self
+            .call_again(Call::Sync(LocalSync {}), Some(&content))
+            .await
+        {
+            Err(error) if error.code == Code::Unsupported => Ok(true),
+            answer => Ok(answer?.0.is_kept),
+        }
     }
 
     async fn send_ahead(&self, content: Arc<File>, mount: MountId, changes: Changes) -> bool {
@@ -182,13 +194,6 @@ impl LocalWorker for SocketWorker {
         self.call_again(Call::Forget(LocalForget {}), Some(&content))
             .await
             .map(drop)
-    }
-
-    async fn due(&self, ask: Due) -> Result<Vec<ContentId>> {
-        let ids: Vec<_> = ask.files.iter().map(|file| file.id).collect();
-        let (response, _) = self.call(Call::Due(ask.into()), None).await?;
-        let due = response.due.into_iter();
-        Ok(due.filter_map(|at| ids.get(at as usize).copied()).collect())
     }
 
     async fn check_successor(&self, lost: MountId, present: MountId) -> Result<()> {
@@ -224,18 +229,9 @@ impl LocalWorker for SocketWorker {
         answer.map(|(response, _)| response.ahead)
     }
 
-    async fn adopt(
-        &self,
-        content: Arc<File>,
-        file: &FileRef,
-        changes: Option<Changes>,
-    ) -> Result<()> {
-        let request = LocalRequest {
-            id: 0,
-            call: Some(Call::Adopt(file.clone().into())),
-            changes: changes.map(Into::into),
-        };
-        self.request(request, Some(&content)).await.map(drop)
+    async fn adopt(&self, content: Arc<File>, file: &FileRef) -> Result<()> {
+        let call = Call::Adopt(file.clone().into());
+        self.call(call, Some(&content)).await.map(drop)
     }
 
     async fn rescue(

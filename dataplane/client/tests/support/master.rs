@@ -468,10 +468,6 @@ impl Metadata for FakeMaster {
         Err(status(Code::Unsupported, "not needed"))
     }
 
-    async fn await_file(&self, _: Request<v1::AwaitFileRequest>) -> Answer<v1::AwaitFileResponse> {
-        Err(status(Code::Unsupported, "not needed"))
-    }
-
     async fn readable(&self, _: Request<v1::ReadableRequest>) -> Answer<v1::ReadableResponse> {
         Ok(Response::new(v1::ReadableResponse {
             lease_ms: 60_000,

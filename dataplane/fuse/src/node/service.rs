@@ -53,8 +53,9 @@ impl FuseHost for Service {
             .0
             .served(&request.get_ref().id, |served| served.barrier.clone())
             .await
+            && request.get_ref().writes
         {
-            barrier.await_writers(request.into_inner()).await?;
+            barrier.await_worker().await?;
         }
         Ok(Response::new(AwaitResponse {}))
     }

@@ -2,8 +2,8 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_client::{Due, Ensured, Error, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result};
-use forebay_types::{Code, ContentId, FileRef, Ino, MountId, WorkerId};
+use forebay_client::{Ensured, Error, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result};
+use forebay_types::{Code, FileRef, Ino, MountId, WorkerId};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     fs::File,
@@ -218,10 +218,6 @@ impl LocalWorker for FakeLocal {
             return Err(Error::new(Code::Unavailable, "the store does not answer"));
         }
         Ok(bytes(file.id.ino.0, range.start..range.end.min(file.size())).into())
-    }
-
-    async fn due(&self, ask: Due) -> Result<Vec<ContentId>> {
-        Ok(ask.files.iter().map(|file| file.id).collect())
     }
 
     async fn create_draft(&self, _: MountId) -> Result<File> {

@@ -324,7 +324,7 @@ async fn a_truncation_takes_effect_while_the_file_is_copied_for_its_upload() {
     let mut truncation = pin!(writer.resize(0));
     assert!(truncation.as_mut().now_or_never().is_none());
     // This worker cannot upload, but the file is copied before that.
-    volume.flush().await;
+    drop(volume.flush(Ino::ROOT).await);
     let copy = volume.snapshot(id).unwrap().content.unwrap();
     assert!(!Arc::ptr_eq(&copy, &content));
     drop(hold);

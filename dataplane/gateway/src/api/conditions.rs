@@ -31,10 +31,18 @@ impl Conditions {
     }
 
     /// In the order of RFC 9110, section 13.2.2.
-    pub(super) fn check(&self, present: &str, uploaded_ns: i64) -> S3Result<()> {
+    pub(super) fn check(
+        &self,
+        present: &str,
+        ino: forebay_types::Ino,
+        uploaded_ns: i64,
+    ) -> S3Result<()> {
         let matches = |condition: &ETagCondition| match condition {
             ETagCondition::Any => true,
-            ETagCondition::ETag(etag) => etag.value() == present,
+            ETagCondition::ETag(etag) => {
+                etag.value() == present
+                    || etag.value() == forebay_client::object::etag_of_inode(ino)
+            }
         };
         let is_newer = |time: &Timestamp| timestamp(uploaded_ns) > *time;
         let holds = self.if_match.as_ref().map(matches);
@@ -99,7 +107,9 @@ mod tests {
                 if_modified_since: time(modified),
                 if_unmodified_since: time(unmodified),
             };
-            let refusal = conditions.check("e", 5_500_000_000).err();
+            let refusal = conditions
+                .check("e", forebay_types::Ino(1), 5_500_000_000)
+                .err();
             let status = refusal.map_or(200, |error| error.status_code().unwrap().as_u16());
             assert_eq!(
                 status, expected,

@@ -38,7 +38,11 @@ fn source(source: &CopySource) -> S3Result<(&str, &str)> {
 
 /// The bytes to copy, by the header `x-amz-copy-source-range`.
 fn choose(object: &KeyEntry, conditions: &Conditions, range: Option<&str>) -> S3Result<Range<u64>> {
-    let checked = conditions.check(&object.etag, object.mtime_ns);
+    let checked = conditions.check(
+        &object.etag,
+        forebay_types::Ino(object.ino),
+        object.mtime_ns,
+    );
     checked.map_err(|_| {
         s3_error!(
             PreconditionFailed,

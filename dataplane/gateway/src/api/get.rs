@@ -135,6 +135,7 @@ impl Api {
         if read.conditions.are_set() {
             checked = read.conditions.check(
                 &object.etag,
+                object.attr.ino,
                 self.objects.describe(path, &object).await?.uploaded_ns,
             );
         }

@@ -65,6 +65,16 @@ impl Source {
         dir.map_or(Ok(()), |dir| term.stores.through.leases.grant(request, dir))
     }
 
+    /// Lets the leader send at once what a client waits for.
+    pub(crate) fn urge(&self, asked: &forebay_proto::v1::RenamesRequest) -> Result<()> {
+        match (self, &asked.flush) {
+            (Source::Leader(term), Some(flush)) => {
+                term.stores.through.outbox.urge_for(Ino(asked.ino), flush)
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Refuses a node that publishes a scratch content which is not its worker's. It would become the owner of another file's
     /// content, and could have that deleted.
     pub(crate) fn check_holder(&self, node: &str, call: &What) -> Result<()> {
@@ -75,18 +85,20 @@ impl Source {
             return Ok(());
         };
         let meta = term.namespace.meta();
+        let is_held = publish.key.as_deref() == Some(forebay_types::SCRATCH_PREFIX);
         let content = publish
             .content
             .clone()
             .and_then(|it| ScratchContent::of(&it.into()));
-        let Some(content) = content.filter(|_| publish.content != publish.replaces) else {
+        let Some(content) = content.filter(|_| is_held || publish.content != publish.replaces)
+        else {
             return Ok(());
         };
         let parent = Ino(publish.file.as_ref().map_or(0, |file| file.parent));
         let mount = meta
             .dir_state(parent)?
             .and_then(|dir| meta.mount(dir.mount?));
-        if !mount.is_some_and(|mount| mount.spec.is_scratch()) {
+        if !is_held && !mount.is_some_and(|mount| mount.spec.is_scratch()) {
             return Ok(());
         }
         let (code, why) = match term.workers().of_node(node) {

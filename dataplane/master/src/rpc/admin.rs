@@ -16,7 +16,13 @@ use forebay_consensus::Member;
 use forebay_meta::WarmupSpec;
 use forebay_namespace::{
     error::{Error, Result},
-    jobs::{copy, dirty::require_clean, freeze, refresh::refresh, volume},
+    jobs::{
+        copy,
+        dirty::{other_rows, require_clean},
+        freeze,
+        refresh::refresh,
+        volume,
+    },
     mounts::Health,
     ports::Levels as _,
     sync::Call,
@@ -160,6 +166,20 @@ impl Admin for AdminService {
         ))
     }
 
+    async fn discard(
+        &self,
+        request: Request<v1::PathRequest>,
+    ) -> std::result::Result<Response<v1::DiscardResponse>, Status> {
+        self.metrics.call("Discard");
+        let who = caller_name(&request);
+        let v1::PathRequest { path, recursive } = request.into_inner();
+        let term = self.leadership.confirmed_term().await?;
+        let entry = Entry::new(who, "discard", path.escape_ascii());
+        let discarded = term.stores.through.outbox.discard(&path, recursive).await;
+        entry.close(&discarded);
+        Ok(Response::new(v1::DiscardResponse { paths: discarded? }))
+    }
+
     async fn report(
         &self,
         _request: Request<v1::ReportRequest>,
@@ -185,7 +205,9 @@ impl Admin for AdminService {
                 .unwrap_or_default()
                 .with_metadata(*id, listed);
             let [lists_per_day, heads_per_day] = term.ledger.spending.lock().per_day(*id);
+            let unsent = usage.dirty.clone().into_iter().chain(other_rows(meta, *id));
             v1::MountUsage {
+                dirty: v1::DirtyFiles::total(unsent),
                 lists_per_day,
                 heads_per_day,
                 stale_since_ns: term.namespace.sync().stale_since_ns(*id).unwrap_or(0),

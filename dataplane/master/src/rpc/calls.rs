@@ -156,6 +156,7 @@ impl Calls {
                 since: operation.since,
                 holder: operation.holder,
                 extends: (operation.extends != 0).then_some(Ino(operation.extends)),
+                base: operation.base,
                 seen: operation.seen,
                 seen_source: operation.seen_source,
             };
@@ -256,12 +257,14 @@ impl Calls {
                 let answer = v1::CatchUpResponse {
                     index: self.hub.catch_up(SessionId(asked.session)),
                     level: tree.meta().level().0,
+                    applied: tree.meta().applied(),
                 };
                 answers.push(to_answer(id, Ok(Response::CatchUp(answer))));
                 continue;
             }
             let granted = match &what {
                 Request::OpenFile(asked) => self.source.grant(asked),
+                Request::Renames(asked) => self.source.urge(asked),
                 _ => Ok(()),
             };
             let result = granted.and_then(|()| at_once(tree, &what));

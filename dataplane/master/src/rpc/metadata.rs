@@ -249,24 +249,6 @@ impl Metadata for MetadataService {
         }
     }
 
-    async fn await_file(
-        &self,
-        request: Request<v1::AwaitFileRequest>,
-    ) -> Result<Response<v1::AwaitFileResponse>, Status> {
-        self.metrics.call("AwaitFile");
-        let (node, asked) = (node_of(&request), request.into_inner());
-        let (dir, name) = (Ino(asked.dir), Name::new(asked.name).map_err(Error::from)?);
-        let term = self.leadership.confirmed_term().await?;
-        self.admit(node, dir).await?;
-        let exists = term
-            .stores
-            .through
-            .leases
-            .await_file(dir, &name, asked.holder)
-            .await?;
-        Ok(Response::new(v1::AwaitFileResponse { exists }))
-    }
-
     async fn behavior(
         &self,
         request: Request<v1::BehaviorRequest>,

@@ -5,6 +5,7 @@ pub(crate) mod admin;
 mod backup;
 mod calls;
 pub(crate) mod healing;
+mod held;
 pub(crate) mod hello;
 mod insight;
 mod keys;

@@ -1,10 +1,11 @@
 //! What the masters know for `forebay fs problems`.
 
 use crate::leader::term::LeaderTerm;
-use forebay_meta::ProblemReason;
+use forebay_meta::{ProblemReason, Wanted};
 use forebay_namespace::error::{Result, blocking};
 use forebay_proto::v1::{self, problems_response::Problem};
 use forebay_types::MountId;
+use std::time::Instant;
 
 /// Problems in an answer, unless the request has a limit.
 const PROBLEMS: usize = 1_000;
@@ -19,8 +20,8 @@ pub(super) async fn list(term: &LeaderTerm, limit: u64) -> Result<v1::ProblemsRe
     };
 
     let meta = term.namespace.meta().clone();
-    let (rows, total) = blocking(move || meta.problems(limit)).await??;
-    let problems = rows
+    let (rows, mut total) = blocking(move || meta.problems(limit)).await??;
+    let mut problems: Vec<_> = rows
         .into_iter()
         .map(|(mount, problem)| Problem {
             mount: term.mounts.path(mount).unwrap_or_default(),
@@ -28,6 +29,10 @@ pub(super) async fn list(term: &LeaderTerm, limit: u64) -> Result<v1::ProblemsRe
             reason: explain(problem.reason).to_owned() + cause(term, mount, problem.reason),
         })
         .collect();
+    let unsent = unsent_changes(term).await?;
+    total += unsent.len() as u64;
+    problems.splice(..0, unsent);
+    problems.truncate(limit);
     let throttled = term
         .mounts
         .rows()
@@ -41,6 +46,38 @@ pub(super) async fn list(term: &LeaderTerm, limit: u64) -> Result<v1::ProblemsRe
         total,
         throttled,
     })
+}
+
+/// The rows of the outbox that fail, other than those that a worker lists.
+async fn unsent_changes(term: &LeaderTerm) -> Result<Vec<Problem>> {
+    let live = term.workers().live(Instant::now());
+    let mut problems = Vec::new();
+    for (id, mount) in term.mounts.rows() {
+        let meta = term.namespace.meta();
+        let reader = meta.clone();
+        for (key, row) in blocking(move || reader.outbox(id, b"")).await?? {
+            let Some(failure) = row.failure else {
+                continue;
+            };
+            let change = match row.wanted {
+                Wanted::Nothing => "remove it",
+                Wanted::Marker(_) => "create it",
+                Wanted::File { ino, .. } => {
+                    match meta.file_ref(ino)?.and_then(|it| it.scratch_content()) {
+                        Some(content) if live.iter().any(|it| it.id == content.worker) => continue,
+                        Some(_) => "upload it",
+                        None => "give a file this name",
+                    }
+                }
+            };
+            problems.push(Problem {
+                mount: mount.spec.path.clone(),
+                key,
+                reason: format!("cannot {change}, retrying: {}", failure.reason),
+            });
+        }
+    }
+    Ok(problems)
 }
 
 /// What a user would not think of.

@@ -3,6 +3,7 @@
 use super::millis;
 use forebay_meta::DirEntry;
 use forebay_namespace::{
+    change::outbox::flush::require_flushed,
     error::{Error, Result},
     seen::require_seen,
     tree::{Namespace, Resolved, SmallDir},
@@ -30,7 +31,7 @@ pub(super) fn at_once(namespace: &Namespace, what: &Request) -> Result<Option<Re
         Request::OpenFile(asked) => {
             let ino = Ino(asked.ino);
             let file = if asked.write {
-                let file = namespace.file_to_write(ino)?;
+                let file = namespace.file_to_write(ino, asked.open)?;
                 require_seen(namespace.meta(), &file, asked.seen)?;
                 file
             } else if asked.new_name.is_empty() {
@@ -42,6 +43,9 @@ pub(super) fn at_once(namespace: &Namespace, what: &Request) -> Result<Option<Re
         }
         Request::Renames(asked) => {
             namespace.require_renamed(Ino(asked.ino))?;
+            if let Some(flush) = &asked.flush {
+                require_flushed(namespace.meta(), Ino(asked.ino), flush)?;
+            }
             Some(Response::Done(v1::Done {}))
         }
         _ => None,

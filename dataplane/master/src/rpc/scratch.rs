@@ -9,6 +9,7 @@ use crate::{
 };
 use forebay_meta::{Command, Meta};
 use forebay_namespace::{
+    change::outbox::Outbox,
     error::{Error, Result, blocking},
     ports::Journal as _,
 };
@@ -27,35 +28,43 @@ pub(crate) struct ScratchService {
     pub(crate) metrics: Arc<Metrics>,
 }
 
-impl ScratchService {
-    /// Returns the term, if the caller is that worker of this cluster.
-    async fn admit(
-        &self,
-        node: Option<String>,
-        worker: WorkerId,
-        cluster: &str,
-    ) -> Result<Arc<LeaderTerm>> {
-        let term = self.leadership.confirmed_term().await?;
-        self.authorizer.admit_worker(node.as_deref())?;
-        let is_registered = |node: String| {
-            term.workers()
-                .of_node(&node)
-                .is_some_and(|known| known.id == worker.0)
-        };
-        if cluster != term.cluster || !node.is_none_or(is_registered) {
-            let text = format!("worker {worker} is not registered with this cluster");
-            return Err(Error::new(Code::Unavailable, text));
-        }
-        Ok(term)
+/// Returns the term, if the caller is that worker of this cluster.
+pub(super) async fn admit(
+    leadership: &Leadership,
+    authorizer: &Authorizer,
+    node: Option<String>,
+    worker: WorkerId,
+    cluster: &str,
+) -> Result<Arc<LeaderTerm>> {
+    let term = leadership.confirmed_term().await?;
+    authorizer.admit_worker(node.as_deref())?;
+    let is_registered = |node: String| {
+        term.workers()
+            .of_node(&node)
+            .is_some_and(|known| known.id == worker.0)
+    };
+    if cluster != term.cluster || !node.is_none_or(is_registered) {
+        let text = format!("worker {worker} is not registered with this cluster");
+        return Err(Error::new(Code::Unavailable, text));
     }
+    Ok(term)
+}
 
+impl ScratchService {
     async fn answer(
         &self,
         node: Option<String>,
         request: v1::CollectRequest,
     ) -> Result<v1::CollectResponse> {
         let worker = WorkerId(request.worker);
-        let term = self.admit(node, worker, &request.cluster).await?;
+        let term = admit(
+            &self.leadership,
+            &self.authorizer,
+            node,
+            worker,
+            &request.cluster,
+        )
+        .await?;
         let read = |contents: Vec<v1::ScratchContent>| {
             contents
                 .into_iter()
@@ -73,12 +82,19 @@ impl ScratchService {
                 .await?;
         }
         let meta = term.namespace.meta().clone();
-        blocking(move || check(&meta, worker, held)).await?
+        let outbox = term.stores.through.outbox.clone();
+        blocking(move || check(&meta, &outbox, worker, held)).await?
     }
 }
 
-fn check(meta: &Meta, worker: WorkerId, held: Vec<ScratchContent>) -> Result<v1::CollectResponse> {
+fn check(
+    meta: &Meta,
+    outbox: &Outbox,
+    worker: WorkerId,
+    held: Vec<ScratchContent>,
+) -> Result<v1::CollectResponse> {
     let (mut garbage, mut unknown) = (meta.garbage(worker, MAX_COLLECTED)?, Vec::new());
+    outbox.spare(&mut garbage);
     let (era, mut spared) = (meta.era()?, 0);
     for content in held {
         let is_mounted = meta.mount(content.mount).is_some();
@@ -128,7 +144,14 @@ impl Scratch for ScratchService {
         let node = worker_of(&request);
         let request = request.into_inner();
         let worker = WorkerId(request.worker);
-        let term = self.admit(node, worker, &request.cluster).await?;
+        let term = admit(
+            &self.leadership,
+            &self.authorizer,
+            node,
+            worker,
+            &request.cluster,
+        )
+        .await?;
         term.settled().await;
         let answer = drain::leave(&term.context, worker, request.is_ephemeral).await?;
         Ok(Response::new(answer))

@@ -1,5 +1,6 @@
-//! The gRPC service for mounts with `write=back`. The masters know dirty files only from heartbeats.
+//! The gRPC service for mounts with `write=back`.
 
+use super::{held, scratch::admit};
 use crate::{
     access::{Authorizer, node::Need, node_of, worker_of},
     leader::{leadership::Leadership, term::LeaderTerm},
@@ -15,7 +16,7 @@ use forebay_namespace::{
     ports::Journal as _,
 };
 use forebay_proto::v1::{self, DirtyFiles, write_back_server::WriteBack};
-use forebay_types::{Code, MountId, Op, SetAttr};
+use forebay_types::{Code, MountId, Op, ScratchContent, SetAttr};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -27,6 +28,21 @@ pub(crate) struct WriteBackService {
 }
 
 impl WriteBackService {
+    /// Refuses a node that may not use the store of the record.
+    fn admit_record(
+        &self,
+        term: &LeaderTerm,
+        node: Option<&str>,
+        row: Option<v1::DraftRow>,
+    ) -> std::result::Result<DraftRecord, Status> {
+        let invalid = || Error::new(Code::InvalidArgument, "the record is invalid");
+        let record = row.and_then(DraftRecord::read).ok_or_else(invalid)?;
+        if let Some(row) = term.namespace.meta().mount(record.mount) {
+            self.authorizer.admit_to_store(node, &row.spec)?;
+        }
+        Ok(record)
+    }
+
     /// The worker is not trusted with the content: that is looked up in the under store.
     async fn publish_record(&self, term: &LeaderTerm, record: Option<DraftRecord>) -> Result<()> {
         let invalid = || {
@@ -38,9 +54,8 @@ impl WriteBackService {
         let record = record.ok_or_else(invalid)?;
         let details = record.details();
         let ((parent, name), meta) = (record.place.ok_or_else(invalid)?, term.namespace.meta());
-        let is_lost = meta.loss().is_some_and(|loss| parent < loss.first_ino)
-            && meta.dir_state(parent)?.is_none();
-        let parent = if is_lost {
+        // Its directory was removed, or lost in a restore.
+        let parent = if meta.path(parent)?.is_none() {
             term.stores
                 .through
                 .directory_of(record.mount, &record.key)
@@ -117,6 +132,53 @@ impl WriteBack for WriteBackService {
                 ..dirty
             });
         Ok(Response::new(v1::DirtyResponse { dirty }))
+    }
+
+    async fn trace(
+        &self,
+        request: Request<v1::TraceRequest>,
+    ) -> std::result::Result<Response<v1::TraceResponse>, Status> {
+        self.metrics.call("Trace");
+        let node = worker_of(&request);
+        let asked = request.into_inner();
+        let worker = forebay_types::WorkerId(asked.worker);
+        let term = admit(
+            &self.leadership,
+            &self.authorizer,
+            node,
+            worker,
+            &asked.cluster,
+        )
+        .await?;
+        Ok(Response::new(held::trace(&term, asked).await?))
+    }
+
+    async fn enter(
+        &self,
+        request: Request<v1::EnterRequest>,
+    ) -> std::result::Result<Response<v1::DraftRow>, Status> {
+        self.metrics.call("Enter");
+        let node = worker_of(&request);
+        let asked = request.into_inner();
+        let content = ScratchContent::from(asked.content.unwrap_or_default());
+        let (leadership, authorizer) = (&self.leadership, &self.authorizer);
+        let holder = content.worker;
+        let term = admit(leadership, authorizer, node.clone(), holder, &asked.cluster).await?;
+        let record = self.admit_record(&term, node.as_deref(), asked.file)?;
+        let entered = held::enter(&term, record, content.fingerprint(asked.size));
+        Ok(Response::new(entered.await?.into()))
+    }
+
+    async fn locate(
+        &self,
+        request: Request<v1::DraftRow>,
+    ) -> std::result::Result<Response<v1::DraftRow>, Status> {
+        self.metrics.call("Locate");
+        let term = self.leadership.confirmed_term().await?;
+        let node = worker_of(&request);
+        self.authorizer.admit_worker(node.as_deref())?;
+        let record = self.admit_record(&term, node.as_deref(), Some(request.into_inner()))?;
+        Ok(Response::new(held::locate(&term, record).await?.into()))
     }
 
     async fn moved(

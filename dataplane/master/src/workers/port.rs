@@ -9,7 +9,7 @@ use forebay_namespace::{
     ports::Workers,
 };
 use forebay_proto::v1::{CopyEvent, CopyTask, DirtyFiles};
-use forebay_types::{Code, FileId, MountId};
+use forebay_types::{Code, FileId, FileRef, MountId};
 use futures::{StreamExt as _, TryFutureExt as _, stream, stream::BoxStream};
 use std::{
     sync::{
@@ -92,10 +92,19 @@ impl Workers for Port {
     ) -> BoxStream<'_, Result<CopyEvent>> {
         let fleet = &self.fleet;
         let call = async move {
-            let worker = self.choose([
-                task.source.as_ref().map_or(0, |file| file.mount),
-                task.mount,
-            ])?;
+            let source = task.source.clone().filter(|_| task.is_held);
+            let held = source.and_then(|file| FileRef::try_from(file).ok()?.scratch_content());
+            let worker = match held {
+                Some(content) => {
+                    let mut live = fleet.workers().live(std::time::Instant::now()).into_iter();
+                    let gone = || Error::new(Code::Unconfirmed, "the worker that holds it is gone");
+                    live.find(|it| it.id == content.worker).ok_or_else(gone)?
+                }
+                None => self.choose([
+                    task.source.as_ref().map_or(0, |file| file.mount),
+                    task.mount,
+                ])?,
+            };
             let (mut client, messages) = (
                 fleet.copies(&worker),
                 stream::iter([task]).chain(ReceiverStream::new(permits)),

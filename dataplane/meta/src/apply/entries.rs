@@ -2,7 +2,9 @@
 
 use super::{
     attributes::{inherited_access, report_access},
-    freeze, pin, policy, relocation,
+    freeze,
+    outbox::has_name,
+    pin, policy, relocation,
     txn::{Fault, Txn},
 };
 use crate::{
@@ -12,6 +14,7 @@ use crate::{
     table::{
         edge::{self, Edge, Origin},
         inode::{self, InodeRow, Owner, Place},
+        outbox,
     },
 };
 use forebay_types::{FileKind, Ino, Name};
@@ -24,10 +27,7 @@ pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Re
         return Ok(Reply::Done);
     }
     let listed = row.as_directory().is_some_and(|directory| directory.listed);
-    let entries = entries
-        .iter()
-        .filter(|entry| !is_renamed(txn, &owner, &entry.name));
-    let mut entries: Vec<&UfsEntry> = entries.collect();
+    let mut entries = followed(txn, &owner, entries, |entry| &entry.name)?;
     // Until a rename ends, files may have the fingerprints of their old keys.
     let prefix = owner.prefix.as_deref().unwrap_or_default();
     let is_switched = txn.state.renames.switched(owner.mount, prefix).is_some();
@@ -108,10 +108,23 @@ pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Re
     })
 }
 
-/// Whether this is the old or new name of a directory whose under store is still following its rename.
-fn is_renamed(txn: &Txn, dir: &Owner, name: &Name) -> bool {
+/// The entries of a directory in which its store has followed the tree.
+fn followed<'a, T>(
+    txn: &Txn,
+    dir: &Owner,
+    entries: &'a [T],
+    name: impl Fn(&T) -> &Name,
+) -> Result<Vec<&'a T>> {
     let prefix = dir.prefix.as_deref().unwrap_or_default();
-    txn.state.renames.has_name(dir.mount, prefix, name)
+    let has_rows = outbox::below(txn.kv, dir.mount, prefix).next().is_some();
+    let mut followed = Vec::with_capacity(entries.len());
+    for entry in entries {
+        let is_renamed = txn.state.renames.has_name(dir.mount, prefix, name(entry));
+        if !(is_renamed || has_rows && has_name(txn, dir, name(entry))?) {
+            followed.push(entry);
+        }
+    }
+    Ok(followed)
 }
 
 enum Step {
@@ -252,8 +265,7 @@ pub(crate) fn remove(txn: &mut Txn, dir: Ino, names: &[Name]) -> Result<Reply, F
     if freeze::is_frozen(txn, &row) {
         return Ok(Reply::Done);
     }
-    let names = names.iter().filter(|name| !is_renamed(txn, &owner, name));
-    let mut names: Vec<&Name> = names.collect();
+    let mut names = followed(txn, &owner, names, |name| name)?;
     names.sort_unstable();
     names.dedup();
     let edges = edge::find(txn.kv, dir, &names)?;

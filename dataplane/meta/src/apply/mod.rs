@@ -24,6 +24,7 @@ pub(crate) mod mount;
 mod namespace;
 mod object;
 mod orphan;
+pub(crate) mod outbox;
 pub(crate) mod pin;
 mod policy;
 mod problem;
@@ -141,6 +142,12 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
         Command::Keep { ino, until_ns } => orphan::keep(txn, *ino, *until_ns),
         Command::Reap { before_ns, limit } => orphan::reap(txn, *before_ns, *limit),
         Command::Op(op) => namespace::apply(txn, op),
+        Command::Ahead {
+            op,
+            base,
+            moves_directory,
+        } => outbox::ahead::apply(txn, op, *base, *moves_directory),
+        Command::Outbox { mount, key, step } => outbox::follow::step(txn, *mount, key, step),
         Command::StartWarmup { name, run, spec } => warmup::start(txn, name, run, spec),
         Command::StartListedWarmup {
             name,

@@ -292,6 +292,7 @@ fn forget(txn: &mut Txn, id: MountId) -> Option<MountRow> {
     txn.batch.delete(schema::mount(id));
     txn.batch.delete(schema::file_system(id));
     txn.batch.delete_range(schema::relocations(id, b""));
+    txn.batch.delete_range(schema::outbox_below(id, b""));
     txn.usage.end(id);
     problem::forget_mount(txn, id);
     freeze::forget(txn, id);

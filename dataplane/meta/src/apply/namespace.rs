@@ -249,7 +249,7 @@ fn put_content(txn: &mut Txn, replaced: Option<Edge>, row: InodeRow) -> Result<I
         // Some clients know the file only by its number, and never look its name up again.
         txn.invalidate_inode(replaced.ino);
     }
-    scratch::added(txn, &row);
+    scratch::added(txn, ino, &row);
     let origin = if scratch::is_scratch(txn, &row) {
         Origin::Own
     } else {

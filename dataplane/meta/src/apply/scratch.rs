@@ -11,7 +11,7 @@ use crate::{
         schema,
     },
 };
-use forebay_types::{Code, Fingerprint, Ino, Name, ScratchContent};
+use forebay_types::{Code, Fingerprint, Ino, Name, SCRATCH_PREFIX, ScratchContent};
 
 /// Whether an inode belongs to a scratch mount.
 pub(super) fn is_scratch(txn: &Txn, row: &InodeRow) -> bool {
@@ -19,8 +19,9 @@ pub(super) fn is_scratch(txn: &Txn, row: &InodeRow) -> bool {
     mount.is_some_and(|mount| mount.spec.is_scratch())
 }
 
-fn content_of(txn: &Txn, row: &InodeRow) -> Option<ScratchContent> {
-    let file = row.as_file().filter(|_| is_scratch(txn, row))?;
+pub(super) fn content_of(txn: &Txn, row: &InodeRow) -> Option<ScratchContent> {
+    let is_held = row.elsewhere().is_some_and(|key| key == SCRATCH_PREFIX);
+    let file = row.as_file().filter(|_| is_held || is_scratch(txn, row))?;
     ScratchContent::of(&file.fingerprint())
 }
 
@@ -91,7 +92,8 @@ pub(super) fn relocate(
         });
     }
     removed(txn, ino, &old);
-    added(txn, &row);
+    added(txn, ino, &row);
+    super::outbox::follow::give_up_on(txn, &row, original.worker)?;
     for (dir, name) in old.names() {
         txn.invalidate_entry(dir, name);
     }
@@ -99,10 +101,12 @@ pub(super) fn relocate(
     Ok(Reply::Done)
 }
 
-/// For an inode that is added to the tree.
-pub(super) fn added(txn: &mut Txn, row: &InodeRow) {
+/// For an inode that is added to the tree. Workers ask for the names of held files, so their rows have the inode.
+pub(super) fn added(txn: &mut Txn, ino: Ino, row: &InodeRow) {
     if let Some(content) = content_of(txn, row) {
-        txn.batch.put(schema::content(content), Vec::new());
+        let held_by = row.elsewhere().map(|_| schema::encode(&ino));
+        txn.batch
+            .put(schema::content(content), held_by.unwrap_or_default());
     }
 }
 

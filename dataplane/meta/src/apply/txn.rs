@@ -9,6 +9,7 @@ use crate::{
         inode::{self, InodeCache, InodeRow},
         lock::LockTable,
         mount::Mounts,
+        outbox::{self, OutboxRow},
         policy::StoredPolicy,
         problem::Totals,
         rename::Renames,
@@ -74,6 +75,8 @@ pub(crate) struct Txn<'a> {
     inodes: BTreeMap<Ino, Slot>,
     /// Changed edges by key.
     edges: BTreeMap<Vec<u8>, Option<Edge>>,
+    /// Changed rows of the outbox by key.
+    outbox: BTreeMap<Vec<u8>, Option<OutboxRow>>,
     pub(crate) invalidated: Invalidated,
 }
 
@@ -95,6 +98,7 @@ impl<'a> Txn<'a> {
             usage: UsageChanges::default(),
             inodes: BTreeMap::new(),
             edges: BTreeMap::new(),
+            outbox: BTreeMap::new(),
             invalidated: Invalidated::default(),
         }
     }
@@ -177,6 +181,17 @@ impl<'a> Txn<'a> {
         self.edges.insert(schema::edge(dir, name.as_bytes()), None);
     }
 
+    pub(crate) fn outbox_row(&self, mount: MountId, key: &[u8]) -> Result<Option<OutboxRow>> {
+        match self.outbox.get(&schema::outbox(mount, key)) {
+            Some(row) => Ok(row.clone()),
+            None => outbox::get(self.kv, mount, key),
+        }
+    }
+
+    pub(crate) fn set_outbox_row(&mut self, mount: MountId, key: &[u8], row: Option<OutboxRow>) {
+        self.outbox.insert(schema::outbox(mount, key), row);
+    }
+
     pub(crate) fn is_empty(&self, dir: Ino) -> Result<bool> {
         let range = schema::edges(dir, None);
         let mut changed = self.edges.range(range.start.clone()..range.end.clone());
@@ -224,6 +239,7 @@ impl<'a> Txn<'a> {
         self.usage.clear();
         self.inodes.clear();
         self.edges.clear();
+        self.outbox.clear();
         self.invalidated = Invalidated::default();
     }
 
@@ -239,6 +255,12 @@ impl<'a> Txn<'a> {
         for (key, edge) in self.edges {
             match edge {
                 Some(edge) => batch.put(key, schema::encode(&edge)),
+                None => batch.delete(key),
+            }
+        }
+        for (key, row) in self.outbox {
+            match row {
+                Some(row) => batch.put(key, schema::encode(&row)),
                 None => batch.delete(key),
             }
         }

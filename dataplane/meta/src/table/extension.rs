@@ -1,5 +1,6 @@
 //! The part of an inode's row that only clients cause. Most inodes come from an under store, and have none.
 
+use bytes::Bytes;
 use forebay_types::{Attr, Details, Ino, Name, object::Packed};
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +30,10 @@ pub(crate) struct Object {
     pub(crate) uploaded_ns: Option<i64>,
     /// `None`: the store was not asked yet.
     pub(crate) headers: Option<Packed>,
+    /// The key that has the content while the outbox has the file: the one before a rename, or `SCRATCH_PREFIX`. Encoded and
+    /// read like the links.
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub(crate) elsewhere: Option<Bytes>,
 }
 
 impl Object {

@@ -177,6 +177,29 @@ impl InodeRow {
         }
     }
 
+    /// The key that has the content of a file, if that is not its own.
+    pub(crate) fn elsewhere(&self) -> Option<&Bytes> {
+        self.extension.as_ref()?.object.elsewhere.as_ref()
+    }
+
+    /// `parent` is the directory that the file is or was in.
+    pub(crate) fn file_ref(&self, ino: Ino, parent: &Directory) -> Option<FileRef> {
+        let file = self.as_file()?;
+        let key = match (self.elsewhere(), &parent.owner.as_ref()?.prefix) {
+            (Some(key), _) => key.clone(),
+            (None, Some(prefix)) => [prefix, self.place.as_ref()?.name.as_bytes()]
+                .concat()
+                .into(),
+            // It stays the same when the file is renamed.
+            (None, None) => Bytes::from_static(SCRATCH_PREFIX),
+        };
+        let id = FileId {
+            ino,
+            version: file.version,
+        };
+        Some(FileRef::new(id, file.mount, key, file.fingerprint()))
+    }
+
     pub(crate) fn kind(&self) -> FileKind {
         match &self.body {
             Body::File(_) => FileKind::File,
@@ -329,24 +352,6 @@ impl File {
             && self.changed.0 == fingerprint.mtime_ns
             && self.etag == Etag::from(fingerprint.etag.as_str())
     }
-
-    /// `parent` is the directory that the file is or was in.
-    pub(crate) fn file_ref(&self, ino: Ino, place: &Place, parent: &Directory) -> Option<FileRef> {
-        let key = match &parent.owner.as_ref()?.prefix {
-            Some(prefix) => [prefix, place.name.as_bytes()].concat().into(),
-            // It stays the same when the file is renamed.
-            None => Bytes::from_static(SCRATCH_PREFIX),
-        };
-        Some(FileRef::new(
-            FileId {
-                ino,
-                version: self.version,
-            },
-            self.mount,
-            key,
-            self.fingerprint(),
-        ))
-    }
 }
 
 /// Reads past the cache.
@@ -365,7 +370,11 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<InodeRow> {
         row.extension = extension;
         if let Some(extension) = row.extension.as_mut().filter(|_| !rest.is_empty()) {
             if rest[0] == 0 {
-                extension.object = schema::decode(rest, "object of an inode")?;
+                let (object, rest) = postcard::take_from_bytes(rest).map_err(damaged)?;
+                extension.object = object;
+                if !rest.is_empty() {
+                    extension.object.elsewhere = schema::decode(rest, "source of an inode")?;
+                }
             } else {
                 extension.links = schema::decode(rest, "links of an inode")?;
             }

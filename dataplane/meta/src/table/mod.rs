@@ -12,6 +12,7 @@ pub(crate) mod freeze;
 pub(crate) mod inode;
 pub(crate) mod lock;
 pub(crate) mod mount;
+pub(crate) mod outbox;
 pub(crate) mod policy;
 pub(crate) mod problem;
 pub(crate) mod relocation;

@@ -40,6 +40,7 @@ const DELETION: u8 = 0x29;
 const POSITION: u8 = 0x2a;
 const FREEZE: u8 = 0x2b;
 const FILE_LIST: u8 = 0x2c;
+const OUTBOX: u8 = 0x2d;
 
 /// Bytes of a tag and a 64-bit number.
 const TAGGED: usize = 9;
@@ -269,6 +270,17 @@ pub(crate) fn deletions() -> Range<Vec<u8>> {
 
 pub(crate) fn into_deletion(row: Vec<u8>) -> Result<(MountId, Bytes)> {
     Ok((MountId(number(&row, 1)? as u32), into_store_key(row)))
+}
+
+/// A key in which an under store differs from the tree.
+pub(crate) fn outbox(mount: MountId, key: &[u8]) -> Vec<u8> {
+    let mut row = tagged(OUTBOX, mount.0.into(), key.len());
+    row.extend_from_slice(key);
+    row
+}
+
+pub(crate) fn outbox_below(mount: MountId, prefix: &[u8]) -> Range<Vec<u8>> {
+    outbox(mount, prefix)..successor(outbox(mount, prefix))
 }
 
 /// The usage of the mount at a path on a day.

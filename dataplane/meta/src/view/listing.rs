@@ -71,11 +71,7 @@ impl Meta {
     ) -> Result<Vec<(Name, Tagged)>> {
         let parent = self.row(self.inner(dir))?;
         let tag = |ino, row: &InodeRow| {
-            let file = row.as_file()?.file_ref(
-                ino,
-                row.place.as_ref()?,
-                parent.as_ref()?.as_directory()?,
-            )?;
+            let file = row.file_ref(ino, parent.as_ref()?.as_directory()?)?;
             wants_tag(&file).then(|| file.tag())
         };
         self.read_rows((dir, after), limit, |ino, row| {

@@ -9,6 +9,7 @@ pub(crate) mod insight;
 pub(crate) mod listing;
 pub(crate) mod locks;
 mod objects;
+mod outbox;
 mod relocations;
 mod renames;
 mod warmups;
@@ -203,8 +204,7 @@ impl Meta {
             let Some(row) = self.row(edge.ino)?.filter(|row| row.is_at(dir, &name)) else {
                 return Ok(None);
             };
-            let file = row.as_file().zip(row.place.as_ref()).zip(directory);
-            let file = file.and_then(|((file, place), dir)| file.file_ref(edge.ino, place, dir));
+            let file = directory.and_then(|dir| row.file_ref(edge.ino, dir));
             let file = self.located(renames.as_deref(), file)?;
             let attr = self.shown(edge.ino, &row);
             entries.push(DirEntry { name, attr, file });
@@ -330,7 +330,7 @@ impl Meta {
         let Some(row) = self.row(ino)? else {
             return Ok(None);
         };
-        let (Some(file), Some(place)) = (row.as_file(), &row.place) else {
+        let Some(place) = &row.place else {
             return Ok(None);
         };
         let Some(parent) = self.row(place.parent)? else {
@@ -338,7 +338,7 @@ impl Meta {
         };
         let file = parent
             .as_directory()
-            .and_then(|directory| file.file_ref(ino, place, directory));
+            .and_then(|directory| row.file_ref(ino, directory));
         self.located(renames.as_deref(), file)
     }
 
@@ -366,7 +366,7 @@ impl Meta {
             }
         }
         // A removed mount leaves its rows until the workers have deleted the contents.
-        counts.retain(|mount, _| self.mount(*mount).is_some());
+        counts.retain(|mount, _| self.mount(*mount).is_some_and(|it| it.spec.is_scratch()));
         Ok(counts)
     }
 

@@ -261,7 +261,7 @@ fn a_newer_format_is_refused_and_damage_is_told() {
     put(&kv, &[0], &[9]);
     assert!(matches!(
         Meta::open(kv, CACHE),
-        Err(Error::Newer { found: 9, known: 5 })
+        Err(Error::Newer { found: 9, known: 6 })
     ));
     let mut world = World::mounted();
     world.load("/", &[file("f", "1")]);

@@ -51,6 +51,23 @@ impl Claim {
     }
 }
 
+/// The names that no earlier request may still hit when an operation begins.
+#[derive(Clone, Copy)]
+pub(super) enum Fenced {
+    Written,
+    /// The outbox waits for those requests later.
+    Nothing,
+}
+
+impl Fenced {
+    fn of<T>(self, written: &[T]) -> &[T] {
+        match self {
+            Fenced::Written => written,
+            Fenced::Nothing => &[],
+        }
+    }
+}
+
 /// A claim that has been granted, for work that looks at the tree or a store before it submits an intent.
 pub struct Held<'a> {
     pub(super) through: &'a WriteThrough,
@@ -82,6 +99,8 @@ pub enum Earlier<'a> {
 impl WriteThrough {
     /// Waits for earlier changes of what is claimed, and keeps later ones out.
     pub async fn hold(&self, claim: Claim) -> Result<Held<'_>> {
+        // Also first, because an upload between two stores may need the lock of its key.
+        self.outbox.flush(&self.keys_of(&claim)).await?;
         let mut recalled = None;
         let mut changing = None;
         let keys = match &claim {
@@ -95,7 +114,10 @@ impl WriteThrough {
                 let more = more.as_ref().map(|(dir, name)| (*dir, name));
                 let keys;
                 (keys, recalled) = loop {
-                    match self.clear_way(op, more.as_slice(), 0).await {
+                    match self
+                        .clear_way(op, more.as_slice(), 0, Fenced::Written)
+                        .await
+                    {
                         Err(error) if error.code == Code::Renaming => {}
                         cleared => break cleared?,
                     }
@@ -106,6 +128,7 @@ impl WriteThrough {
                 Some(keys)
             }
         };
+        self.outbox.flush(&self.keys_of(&claim)).await?;
         Ok(Held {
             through: self,
             claim,
@@ -113,6 +136,15 @@ impl WriteThrough {
             _keys: keys,
             _recalled: recalled,
         })
+    }
+
+    fn keys_of(&self, claim: &Claim) -> Vec<Subtree> {
+        match claim {
+            Claim::Nothing => Vec::new(),
+            Claim::Op(op, _) => self.subtrees(&names(op)),
+            Claim::Name(dir, name) => self.subtrees(&[(*dir, name)]),
+            Claim::Key(mount, key) => of_object(*mount, key),
+        }
     }
 
     /// Returns whether there was something to wait for.
@@ -142,7 +174,7 @@ impl WriteThrough {
 
     /// Waits for earlier operations on names, or on those above or below, and keeps later ones out. Also waits until no request can
     /// hit the names that are `written`; with two stores, a late copy could bring any name back.
-    async fn lock(&self, names: &[(Ino, &Name)], written: &[(Ino, &Name)]) -> KeyGuard {
+    pub(super) async fn lock(&self, names: &[(Ino, &Name)], written: &[(Ino, &Name)]) -> KeyGuard {
         loop {
             let (subtrees, mut fenced) = (self.subtrees(names), self.subtrees(written));
             fenced.extend(
@@ -203,6 +235,7 @@ impl WriteThrough {
         op: &Op,
         more: &[(Ino, &Name)],
         holder: u64,
+        fenced: Fenced,
     ) -> Result<(KeyGuard, Option<Recalled>)> {
         let (names, written) = (
             [&names(op)[..], more].concat(),
@@ -217,7 +250,7 @@ impl WriteThrough {
             {
                 self.mark_directory(dir).await?;
             }
-            let (mut recalled, alone) = (recalled?, self.lock(&names, &written).await);
+            let (mut recalled, alone) = (recalled?, self.lock(&names, fenced.of(&written)).await);
             if let Some(recalled) = &mut recalled {
                 // A comparison may find the new name early, and give it an inode that the rename replaces.
                 self.leases.close_also(recalled, self.subtrees(&written));

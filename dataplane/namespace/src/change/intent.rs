@@ -28,6 +28,8 @@ pub struct Origin {
     pub holder: u64,
     /// Of the publication of a live file: an inode with whose content it starts.
     pub extends: Option<Ino>,
+    /// Of the publication of a held file: the inode that it continues, or 0.
+    pub base: u64,
     /// What it has read under the name that the operation takes from a file.
     pub seen: Option<Seen>,
     /// What it has read of the file that a rename moves.

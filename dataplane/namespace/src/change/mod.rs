@@ -10,6 +10,7 @@
 //! Work that has to look before it changes takes the claim first, with [`WriteThrough::hold`], and submits to that guard.
 
 mod access;
+mod ahead;
 mod attributes;
 mod background_rename;
 mod claim;
@@ -21,12 +22,14 @@ pub mod leases;
 mod objects;
 mod op;
 mod operations;
+pub mod outbox;
 mod plan;
 mod publication;
 mod request;
 mod run;
 mod undo_rename;
 
+pub use ahead::held_content;
 pub(crate) use background_rename::Renamer;
 pub use claim::{Claim, Earlier, Held};
 pub(crate) use copies::CopyPermit;
@@ -42,6 +45,7 @@ use self::{
     leases::Leases,
     op::{names, subject, target},
     operations::Change,
+    outbox::Outbox,
     run::{Removal, Runner},
 };
 use crate::{
@@ -54,7 +58,6 @@ use crate::{
     start::Start,
     sync::Sync,
 };
-use bytes::Bytes;
 use forebay_concurrency::Locks;
 use forebay_meta::{Command, DirState, Meta, Reply};
 use forebay_types::{Code, FileKind, FileRef, Fingerprint, Ino, MountId, Name, Op, SessionId};
@@ -77,6 +80,7 @@ pub struct WriteThrough {
     changing: Arc<Locks<MountId>>,
     pub(crate) renamer: Renamer,
     runner: Arc<Runner>,
+    pub outbox: Arc<Outbox>,
     pub leases: Arc<Leases>,
 }
 
@@ -102,6 +106,7 @@ impl WriteThrough {
         Ok(WriteThrough {
             meta: meta.clone(),
             mounts: mounts.clone(),
+            outbox: Outbox::start(start, sync.clone(), runner.clone())?,
             sync,
             journal: journal.clone(),
             running: single_flight::owned_by(shutdown),
@@ -194,11 +199,17 @@ impl WriteThrough {
         };
         // `check_published` comes last, because a rename holds its lock until the tree has the new keys.
         self.mounts.is_writable(self.mount_of(op))
+            || held_content(op).is_some()
             || self.mount_of_access(op).is_some()
             || origin.extends.is_some()
             || self.keys.is_locked(&self.subtrees(&names(op)))
             || target(op).is_some_and(has_doubtful_target)
             || self.check_published(op).is_err()
+    }
+
+    /// Waits until the store has what the tree has under a key, and below it.
+    pub async fn flush_key(&self, mount: MountId, key: &[u8]) -> Result<()> {
+        self.outbox.flush(&[(mount, [key, b"/"].concat())]).await
     }
 
     /// The mount and key of a name in a writable store.
@@ -210,9 +221,9 @@ impl WriteThrough {
 
     /// The source of the last move of a key between two stores, and its copy. Waits for one that is under way.
     pub async fn last_move(&self, mount: MountId, key: &[u8]) -> Result<Option<[Fingerprint; 2]>> {
-        let _held = self
-            .hold(Claim::Key(mount, Bytes::copy_from_slice(key)))
-            .await?;
+        // No claim, which would wait for the outbox: its uploads ask this.
+        let object = key_locks::of_object(mount, key);
+        let _alone = self.runner.fence.lock(&self.keys, &object, &object).await;
         Ok(self
             .meta
             .relocation(mount, key)?

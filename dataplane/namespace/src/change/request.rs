@@ -31,6 +31,7 @@ impl WriteThrough {
 
     async fn run(&self, request: RequestId, mut op: Op, origin: Origin) -> Result<Reply> {
         if !self.meta.is_first(&request)? {
+            self.await_removal(&op, &origin).await?;
             return self.commit(request, Command::Op(op)).await;
         }
         if let (Some(mount), Op::SetAttr { ino, set }) = (self.mount_of_access(&op), &op) {
@@ -42,7 +43,14 @@ impl WriteThrough {
         {
             self.runner.await_earlier_rename(mount, &key).await?;
         }
-        let _alone = self.clear_way(&op, &[], origin.holder).await?;
+        if let Some(reply) = self.try_ahead(Some(request), &op, &origin).await? {
+            self.await_removal(&op, &origin).await?;
+            return Ok(reply);
+        }
+        let _alone = self
+            .clear_way(&op, &[], origin.holder, super::claim::Fenced::Written)
+            .await?;
+        self.flush_for(&op).await?;
         let may_be_unrecorded = matches!(op, Op::Remove { .. } | Op::Rename { .. });
         if let Some((mount, key)) = subject(&op)
             .filter(|_| origin.is_repeated && may_be_unrecorded)

@@ -6,7 +6,8 @@ use crate::{
     mounts::Mounts,
     paths::join,
 };
-use forebay_meta::Mount;
+use bytes::Bytes;
+use forebay_meta::{Meta, Mount, OutboxRow};
 use forebay_proto::v1::DirtyFiles;
 use forebay_types::{Code, MountId, policy::is_within};
 use std::time::Duration;
@@ -24,7 +25,31 @@ pub async fn dirty(context: &Context, path: &[u8], fresh: bool) -> Option<DirtyF
             context.workers.settled().await;
         }
     }
-    reported_below(&context.mounts, |mount| context.workers.dirty(mount), path)
+    let meta = context.namespace.meta();
+    let of_mount = |mount| [context.workers.dirty(mount), other_rows(meta, mount)].concat();
+    reported_below(&context.mounts, of_mount, path)
+}
+
+/// The rows of the outbox that no worker reports.
+pub fn other_rows(meta: &Meta, mount: MountId) -> Vec<DirtyFiles> {
+    // The journal stops at a damaged table.
+    let rows = meta.outbox(mount, b"").unwrap_or_default().into_iter();
+    let rows = rows.filter(|(_, row)| !row.wanted.is_held());
+    let report = |(key, row): (Bytes, OutboxRow)| DirtyFiles {
+        prefix: key.slice(
+            ..key
+                .iter()
+                .rposition(|it| *it == b'/')
+                .map_or(0, |at| at + 1),
+        ),
+        files: 1,
+        oldest_ns: row.since.ns,
+        newest_ns: row.since.ns,
+        failed: row.failure.is_some().into(),
+        error: row.failure.map(|it| it.reason).unwrap_or_default(),
+        ..DirtyFiles::default()
+    };
+    rows.map(report).collect()
 }
 
 /// The same by the heartbeats so far.

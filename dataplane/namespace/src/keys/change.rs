@@ -15,7 +15,7 @@ use crate::{
     stores::{check_key, enforces_conditions, has_tags},
     tree::Namespace,
 };
-use forebay_client::object::{Headers, etag};
+use forebay_client::object::{Headers, etag, etag_of_inode};
 use forebay_meta::Reply;
 use forebay_proto::v1::{KeyCondition, KeyEntry, PrepareResponse};
 use forebay_types::{
@@ -155,6 +155,12 @@ impl KeyChanges {
             let has_store = meta
                 .dir_state(dir)?
                 .is_some_and(|state| self.mounts.policy(state.mount).is_some());
+            if let Some(state) = meta.dir_state(dir)?.filter(|_| at + 1 == names.len())
+                && let Some(mount) = state.mount
+            {
+                let key = [&state.prefix, name.as_bytes()].concat();
+                self.through.flush_key(mount, &key).await?;
+            }
             if has_store && (at + 1 == names.len() || meta.subdirectory(dir, name)?.is_none()) {
                 self.namespace.sync().compare_name(dir, name).await?;
             }
@@ -176,6 +182,7 @@ impl KeyChanges {
             (Some(spot), target)
         };
         target.uploads()?;
+        self.through.flush_key(target.mount, &target.key).await?;
         if *condition != KeyCondition::default() {
             self.require_conditions(&target).await?;
         }
@@ -186,6 +193,8 @@ impl KeyChanges {
         let known = self.namespace.meta().file_ref(ino)?;
         let mut present = known.map(|file| file.fingerprint);
         if !condition.etag.is_empty()
+            // The store checks the version of that inode, and not whichever it has now.
+            && condition.etag != etag_of_inode(ino)
             && present.as_ref().is_none_or(|it| etag(it) != condition.etag)
         {
             let stored = stat(&target).await?;

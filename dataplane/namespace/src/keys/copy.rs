@@ -12,7 +12,7 @@ use crate::{
     seen::require_seen,
     stores::{has_tags, leads_to},
 };
-use forebay_client::object::{SAME_OBJECT, etag, precondition, require_room};
+use forebay_client::object::{SAME_OBJECT, etag, etag_of_inode, precondition, require_room};
 use forebay_proto::v1::{
     ComparedKey, CopyKeyRequest, KeyEntry, LocalPut, Seen,
     copy_key_request::{Object, Part, What},
@@ -67,9 +67,17 @@ impl KeyChanges {
 
     /// `Unconfirmed`: the source has changed, or the copy has to be repeated.
     pub async fn copy(&self, asked: CopyKeyRequest, uploads: &Uploads<'_>) -> Result<KeyEntry> {
-        let source = known_file(self.namespace.meta(), &asked.source)?;
+        let meta = self.namespace.meta();
+        if let Some(file) = known_file(meta, &asked.source)?
+            && meta.is_elsewhere(file.id.ino)?
+        {
+            self.refresh(&asked.source).await?;
+        }
+        let source = known_file(meta, &asked.source)?;
         let source = &source
-            .filter(|file| etag(&file.fingerprint) == asked.etag)
+            .filter(|file| {
+                [etag(&file.fingerprint), etag_of_inode(file.id.ino)].contains(&asked.etag)
+            })
             .ok_or_else(source_changed)?;
         let of_target = match &asked.what {
             Some(What::Object(object)) => object
@@ -125,7 +133,7 @@ impl KeyChanges {
         }
         let condition = asked.condition.unwrap_or_default();
         let before = self.prepare(path, &condition).await?;
-        let replaces = precondition(&condition, before.present.map(Into::into))
+        let replaces = precondition(&condition, &before)
             .map_err(|error| Error::new(error.code, error.message))?;
         let mut inside = None;
         // Many stores ignore the conditions of a copy, but not those of an upload.

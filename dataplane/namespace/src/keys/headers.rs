@@ -58,7 +58,9 @@ impl KeyChanges {
             .filter(|file| file.id.ino == ino)
             .ok_or_else(replaced)?;
         let (mut stored, mut is_provisional) = (meta.stored_headers(ino)?, false);
-        if stored.is_none() && self.mounts.policy(Some(file.mount)).is_some() {
+        if meta.is_elsewhere(ino)? {
+            is_provisional = true;
+        } else if stored.is_none() && self.mounts.policy(Some(file.mount)).is_some() {
             match self
                 .namespace
                 .sync()
@@ -153,7 +155,9 @@ impl KeyChanges {
 
     /// A known file is not compared, so that a copy that follows notices if its client has an outdated size.
     async fn tagged(&self, path: &[u8]) -> Result<FileRef> {
-        if known_file(self.namespace.meta(), path)?.is_none() {
+        let meta = self.namespace.meta();
+        let known = known_file(meta, path)?;
+        if known.map_or(Ok(true), |file| meta.is_elsewhere(file.id.ino))? {
             self.refresh(path).await?;
         }
         known_file(self.namespace.meta(), path)?.ok_or_else(no_such_file)

@@ -13,7 +13,7 @@ use crate::{
     tree::Namespace,
 };
 use bytes::Bytes;
-use forebay_client::object::{EMPTY_ETAG, etag};
+use forebay_client::object::{EMPTY_ETAG, etag, etag_of};
 use forebay_meta::{Listed, Meta};
 use forebay_proto::v1::{KeyEntry, ListKeysRequest, ListKeysResponse};
 use forebay_types::{
@@ -322,6 +322,15 @@ fn entry(meta: &Meta, key: Vec<u8>, listed: Option<Listed>) -> Result<KeyEntry> 
         uploaded_ns = meta.uploaded_ns(attr.ino)?;
         content = meta.file_ref(attr.ino)?.map(|file| file.fingerprint);
     }
+    let may_be_held = content
+        .as_ref()
+        .and_then(forebay_types::ScratchContent::of)
+        .is_some();
+    let file = may_be_held
+        .then(|| meta.file_ref(attr.ino))
+        .transpose()?
+        .flatten();
+    let stored = || content.as_ref().map_or_else(|| EMPTY_ETAG.to_owned(), etag);
     Ok(KeyEntry {
         key,
         is_prefix: false,
@@ -331,7 +340,7 @@ fn entry(meta: &Meta, key: Vec<u8>, listed: Option<Listed>) -> Result<KeyEntry> 
             0
         },
         mtime_ns: uploaded_ns.unwrap_or(attr.ctime_ns),
-        etag: content.as_ref().map_or_else(|| EMPTY_ETAG.to_owned(), etag),
+        etag: file.as_ref().map_or_else(stored, etag_of),
         ino: attr.ino.0,
         ..KeyEntry::default()
     })

@@ -57,7 +57,7 @@ impl<'a> Uploads<'a> {
     ) -> Result<KeyEntry> {
         let ((target, id), wanted) = (self.find(name).await?, asked.condition.unwrap_or_default());
         let before = self.changes.prepare(&name.path, &wanted).await?;
-        let version = precondition(&wanted, before.present.map(Into::into))
+        let version = precondition(&wanted, &before)
             .map_err(|error| Error::new(error.code, error.message))?;
         let condition = version.map(Precondition::Version);
         let condition = condition.or(wanted.is_absent.then_some(Precondition::Absent));

@@ -136,8 +136,6 @@ pub(crate) struct Cluster {
     pub(crate) fleet: Arc<Fleet>,
     /// The entries that made the cluster and its mounts.
     founding: usize,
-    /// A leader has ended during the rename of a directory.
-    pub(crate) has_cut_rename: Cell<bool>,
 }
 
 impl Cluster {
@@ -184,7 +182,6 @@ impl Cluster {
             open,
             fleet,
             founding,
-            has_cut_rename: Cell::new(false),
         };
         cluster.elect();
         cluster
@@ -224,8 +221,9 @@ impl Cluster {
             has_predecessor: former.is_some(),
             shutdown,
         };
-        self.leader
-            .replace(Some((Rc::new(Term::start(&start).unwrap()), ports)));
+        let term = Term::start(&start).unwrap();
+        *self.fleet.leader.lock() = Some((term.context.through.clone(), start.shutdown));
+        self.leader.replace(Some((Rc::new(term), ports)));
     }
 
     /// Goes back to a backup of any age, which may have nothing but the mounts. Works once.
@@ -277,12 +275,48 @@ impl Cluster {
 
     /// Applies an operation once, the way the calls of a master do.
     pub(crate) async fn apply(&self, op: Op, since: u64) -> Result<()> {
-        self.apply_noting(op, since, || ()).await
+        let origin = Origin {
+            since,
+            ..Origin::default()
+        };
+        self.apply_as(op, origin).await
     }
 
-    /// The same, and tells when it reaches another leader than the first.
-    pub(crate) async fn apply_noting(&self, op: Op, since: u64, is_cut: impl Fn()) -> Result<()> {
-        let (first, _) = self.leader.borrow().clone().unwrap();
+    /// Changes the tree as a volume does, and waits for the stores.
+    pub(crate) async fn change(&self, op: Op) -> Result<()> {
+        let origin = Origin {
+            holder: fastrand::u64(1..),
+            ..Origin::default()
+        };
+        self.apply_as(op, origin).await?;
+        self.flush().await
+    }
+
+    /// Waits until the stores have all changes so far, which may rest in the outbox first.
+    pub(crate) async fn flush(&self) -> Result<()> {
+        let mut mounts = self.meta().mounts();
+        mounts.retain(|(_, mount)| mount.spec.writes_back());
+        for (mount, _) in mounts {
+            up_to(1_500).await;
+            let index = self.meta().applied();
+            loop {
+                let rows = self.meta().outbox(mount, b"")?;
+                let mut earlier = rows.iter().filter(|(_, row)| row.since.index <= index);
+                let Some((key, _)) = earlier.next() else {
+                    break;
+                };
+                let key = key.strip_suffix(b"/").unwrap_or(key);
+                let flush = async |term: &Term| term.context.through.flush_key(mount, key).await;
+                match self.call(flush).await {
+                    Err(error) if !error.code.is_transient() => return Err(error),
+                    _ => {}
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn apply_as(&self, op: Op, origin: Origin) -> Result<()> {
         let Reply::Session(session) = self.state.borrow().run(Command::OpenSession {
             client: String::new(),
         }) else {
@@ -297,15 +331,11 @@ impl Cluster {
             Cell::new(false),
         );
         let reply = self.call(async |term| {
-            if !std::ptr::eq(term, Rc::as_ptr(&first)) {
-                is_cut();
-            }
             let (through, origin) = (
                 &term.context.through,
                 Origin {
                     is_repeated: is_repeated.replace(true),
-                    since,
-                    ..Origin::default()
+                    ..origin
                 },
             );
             if through.concerns(&op, origin) {

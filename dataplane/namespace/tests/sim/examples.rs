@@ -83,7 +83,8 @@ fn a_rename_keeps_a_newer_version_of_the_old_store() {
 fn no_old_version_returns_after_tiering_a_rename_and_an_edit() {
     simulate(0, async || {
         let stores = stores("p/d/a");
-        let cluster = stores.cluster("one", [TIER, ""], SyncPolicy::Always);
+        let options = format!("write=back {TIER}");
+        let cluster = stores.cluster("one", [&options, ""], SyncPolicy::Always);
         cluster.run_policy("/m", false).await.unwrap();
         cluster.rename("/m/d", "/m/e").await.unwrap();
         write(&cluster, ("/m/e/a", "new"), Mode::Back, &mut None)
@@ -152,14 +153,17 @@ fn a_secondary_store_belongs_to_one_primary_store_in_any_cluster() {
 }
 
 #[test]
-fn a_lookup_finds_the_dirty_file_of_another_node() {
+fn a_lookup_finds_a_file_that_the_store_lacks() {
     simulate(0, async || {
-        let cluster = stores("p/d/a").cluster("one", ["write=back", ""], SyncPolicy::Always);
+        let stores = stores("p/d/a");
+        let cluster = stores.cluster("one", ["write=back", ""], SyncPolicy::Always);
         let mut acknowledged = None;
         let read = async {
-            while cluster.fleet.dirty.lock().is_empty() {
+            let mount = cluster.meta().mounts()[0].0;
+            while cluster.meta().outbox(mount, b"").unwrap().is_empty() {
                 crate::chance::up_to(10).await;
             }
+            assert_eq!(shown(&stores), "/m/d/a=p/d/a");
             cluster.read("/m/d/b").await
         };
         let both = futures::join!(

@@ -374,13 +374,8 @@ impl World {
                 cluster.copy(from, to, false).await,
             ),
             14 => match cluster.read(path).await {
-                // "A holder that is lost, or has yet to find a new leader".
-                Ok(None)
-                    if self.trouble == Trouble::Restore
-                        || self.mode == Mode::Back && self.trouble != Trouble::None =>
-                {
-                    return;
-                }
+                // A file that was never published shows once it is stored.
+                Ok(None) if matches!(self.trouble, Trouble::Restore | Trouble::LostNodes) => return,
                 Ok(version) => (
                     Action::Read {
                         path: path.to_owned(),

@@ -1,6 +1,6 @@
 //! What users do besides writing in a mount: other system calls, requests to a gateway, and commands.
 
-use crate::{cluster::Cluster, workers::read};
+use crate::cluster::Cluster;
 use bytes::Bytes;
 use forebay_client::commit::Uploads;
 use forebay_namespace::{
@@ -45,13 +45,7 @@ impl Cluster {
                 .await?
                 .attr
                 .ino;
-            if term.context.namespace.lookup(dir, &name).await?.0.is_none() {
-                term.context
-                    .through
-                    .leases
-                    .await_file(dir, &name, 0)
-                    .await?;
-            }
+            term.context.namespace.lookup(dir, &name).await?;
             Ok((dir, name.clone()))
         })
         .await
@@ -59,37 +53,29 @@ impl Cluster {
 
     pub(crate) async fn mkdir(&self, path: &str) -> Result<()> {
         let (parent, name) = self.place(path).await?;
-        self.apply(
-            Op::Mkdir {
-                parent,
-                name,
-                access: ACCESS,
-            },
-            0,
-        )
+        self.change(Op::Mkdir {
+            parent,
+            name,
+            access: ACCESS,
+        })
         .await
     }
 
     pub(crate) async fn remove(&self, path: &str) -> Result<()> {
         let (parent, name) = self.place(path).await?;
-        self.apply(Op::Remove { parent, name }, 0).await
+        self.change(Op::Remove { parent, name }).await
     }
 
     pub(crate) async fn rename(&self, from: &str, to: &str) -> Result<()> {
         let ((parent, name), (new_parent, new_name)) =
             (self.place(from).await?, self.place(to).await?);
-        let is_directory = from.ends_with('/');
-        self.apply_noting(
-            Op::Rename {
-                parent,
-                name,
-                new_parent,
-                new_name,
-                no_replace: false,
-            },
-            0,
-            || self.has_cut_rename.update(|has| has || is_directory),
-        )
+        self.change(Op::Rename {
+            parent,
+            name,
+            new_parent,
+            new_name,
+            no_replace: false,
+        })
         .await
     }
 
@@ -100,10 +86,7 @@ impl Cluster {
         };
         let file = meta.file_ref(attr.ino)?.unwrap();
         Ok(Some(
-            read(&*self.fleet.store(file.mount), &file.key, &file.fingerprint)
-                .await?
-                .escape_ascii()
-                .to_string(),
+            self.fleet.read(&file).await?.escape_ascii().to_string(),
         ))
     }
 

@@ -3,9 +3,15 @@
 use crate::chance::{travel, up_to};
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_namespace::{error::Result, ports::Workers};
+use forebay_client::commit::after_move;
+use forebay_namespace::{
+    change::WriteThrough,
+    error::{Error, Result},
+    ports::Workers,
+};
 use forebay_proto::v1::{CopyEvent, CopyTask, DirtyFiles, copy_task::Store};
-use forebay_types::{FileId, FileRef, Fingerprint, MountId, Side};
+use forebay_service::Shutdown;
+use forebay_types::{Code, FileId, FileRef, Fingerprint, MountId, Side};
 use forebay_ufs::{Description, NewObject, UnderStore};
 use futures::{StreamExt as _, TryStreamExt as _, stream, stream::BoxStream};
 use parking_lot::Mutex;
@@ -15,6 +21,9 @@ use tokio::sync::mpsc;
 #[derive(Default)]
 pub(crate) struct Fleet {
     pub(crate) stores: Mutex<BTreeMap<MountId, Arc<dyn UnderStore>>>,
+    pub(crate) leader: Mutex<Option<(WriteThrough, Shutdown)>>,
+    /// The contents of held files, by their numbers.
+    pub(crate) held: Mutex<BTreeMap<u64, Bytes>>,
     /// By holder.
     pub(crate) dirty: Mutex<BTreeMap<u64, (MountId, DirtyFiles)>>,
 }
@@ -42,6 +51,61 @@ impl Fleet {
         self.stores.lock()[&mount].clone()
     }
 
+    pub(crate) async fn read(&self, file: &FileRef) -> Result<Bytes> {
+        match file.scratch_content() {
+            Some(content) => Ok(self.held.lock()[&content.id].clone()),
+            None => read(&*self.store(file.mount), &file.key, &file.fingerprint).await,
+        }
+    }
+
+    /// `Stale`: the key has other bytes, and another version than `replaces` or its copy in the other store.
+    pub(crate) async fn upload(
+        &self,
+        (mount, key): (MountId, &[u8]),
+        bytes: Bytes,
+        mut replaces: Option<Fingerprint>,
+    ) -> Result<Fingerprint> {
+        let store = self.store(mount);
+        for _ in 0..3 {
+            let condition = replaces.clone().into();
+            let object = NewObject::new(key, bytes.clone(), &condition);
+            match store.writer().unwrap().put(object).await {
+                Err(error) if error.code == Code::Stale => {}
+                stored => return Ok(stored?.content),
+            }
+            let Some(now) = store.version(key).await? else {
+                break;
+            };
+            if read(&*store, key, &now).await.is_ok_and(|it| it == bytes) {
+                return Ok(now);
+            }
+            let Some(old) = replaces.filter(|_| store.side(Side::Secondary).is_some()) else {
+                break;
+            };
+            let Some(now) = store.version(key).await? else {
+                break;
+            };
+            replaces = Some(after_move(&old, now, self.last_move(mount, key).await));
+        }
+        let text = "another program has changed the file";
+        Err(Error::new(Code::Stale, text))
+    }
+
+    async fn last_move(&self, mount: MountId, key: &[u8]) -> Option<[Fingerprint; 2]> {
+        loop {
+            travel().await;
+            let (leader, shutdown) = self.leader.lock().clone().unwrap();
+            tokio::select! {
+                biased;
+                () = shutdown.begun() => {}
+                moved = leader.last_move(mount, key) => if let Ok(moved) = moved {
+                    return moved;
+                },
+            }
+            up_to(500).await;
+        }
+    }
+
     fn side(&self, mount: MountId, side: Store) -> Arc<dyn UnderStore> {
         let store = self.store(mount);
         match side {
@@ -54,6 +118,18 @@ impl Fleet {
     async fn run(&self, task: CopyTask) -> Result<CopyEvent> {
         travel().await;
         let file = FileRef::try_from(task.source.clone().unwrap()).unwrap();
+        if task.is_held {
+            let bytes = self.read(&file).await?;
+            let replaces = task.replaces.map(Fingerprint::from);
+            let stored = self
+                .upload((file.mount, &task.key), bytes, replaces)
+                .await?;
+            travel().await;
+            return Ok(CopyEvent {
+                copy: Some(stored.into()),
+                ..CopyEvent::default()
+            });
+        }
         let (source, target) = (
             self.side(file.mount, task.source_store()),
             self.side(MountId(task.mount), task.store()),

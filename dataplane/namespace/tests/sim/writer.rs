@@ -5,17 +5,18 @@ use crate::{
     chance::{now, now_ns, one_in, trace, up_to},
     cluster::Cluster,
     users::ACCESS,
-    workers::read,
 };
 use bytes::Bytes;
-use forebay_client::commit::{Uploads, after_move};
+use forebay_client::commit::Uploads;
 use forebay_namespace::{
-    change::{Intent, Publish},
+    change::{Intent, Origin, Publish},
     error::{Error, Result},
+    term::Term,
 };
 use forebay_proto::v1::{DirtyFiles, HoldRequest, LeaseRequest, Recall, RecallState};
-use forebay_types::{Code, Details, FileRef, Fingerprint, Ino, Name, Op, Side};
-use forebay_ufs::NewObject;
+use forebay_types::{
+    Code, Details, FileRef, Fingerprint, Ino, Name, Op, SCRATCH_PREFIX, ScratchContent, WorkerId,
+};
 use std::{
     cell::{Cell, RefCell},
     time::Duration,
@@ -26,7 +27,7 @@ use tokio::time::sleep;
 pub(crate) enum Mode {
     Through,
     Back,
-    /// Its node is lost after the close, and another worker uploads the file.
+    /// Its node is lost after a sync, and another worker uploads the file.
     Orphan,
 }
 
@@ -68,7 +69,7 @@ pub(crate) async fn write(
                 .leases
                 .grant(LeaseRequest { holder, serial: 1 }, dir)?;
             match namespace.meta().lookup(dir, &name)? {
-                Some(attr) => namespace.file_to_write(attr.ino),
+                Some(attr) => namespace.file_to_write(attr.ino, false),
                 None => namespace.new_file(dir, &name),
             }
         })
@@ -87,7 +88,8 @@ pub(crate) async fn write(
         writer.stage.set(Stage::Done);
         closed
     };
-    futures::join!(closed, writer.hold()).0
+    let closed = futures::join!(closed, writer.hold()).0;
+    cluster.flush().await.and(closed)
 }
 
 impl Writer<'_> {
@@ -98,7 +100,6 @@ impl Writer<'_> {
                 id: recall.id,
                 is_answered: *is_open || is_done || Bug::RecallsAreIgnored.is_planted(),
                 is_writing: *is_open,
-                error: String::new(),
             };
             let report = HoldRequest {
                 holder: self.holder,
@@ -141,60 +142,138 @@ impl Writer<'_> {
             up_to(100).await;
         }
         self.follow(&mut file, &name, &mut replaces)?;
-        let dirty = &self.cluster.fleet.dirty;
-        if mode != Mode::Through {
-            let prefix = file.key.slice(..file.key.len() - name.as_bytes().len());
-            dirty.lock().insert(
-                self.holder,
-                (
-                    file.mount,
-                    DirtyFiles {
-                        prefix,
-                        files: 1,
-                        oldest_ns: now_ns(),
-                        newest_ns: now_ns(),
-                        ..DirtyFiles::default()
-                    },
-                ),
-            );
-            *acknowledged = Some(now());
-            trace(&format!("{} is dirty", self.bytes.escape_ascii()));
-            if mode == Mode::Orphan {
-                self.stage.set(Stage::Lost);
-                sleep(Duration::from_secs(20)).await;
+        let closed = match mode {
+            Mode::Through => self.commit(&mut file, name, replaces, mode).await,
+            Mode::Back => self.publish_held(&file, name, replaces).await,
+            Mode::Orphan => {
+                *acknowledged = Some(now());
+                self.store_orphan(file, name, replaces).await
             }
-            for _ in 0..30 {
-                if self.recalls.borrow().is_empty() {
-                    up_to(200).await;
-                }
-            }
-            self.follow(&mut file, &name, &mut replaces)?;
+        };
+        if closed
+            .as_ref()
+            .err()
+            .is_none_or(|it| it.code == Code::Stale)
+        {
+            acknowledged.get_or_insert_with(now);
         }
+        closed
+    }
+
+    async fn publish_held(
+        &self,
+        file: &FileRef,
+        name: Name,
+        replaces: Option<Fingerprint>,
+    ) -> Result<()> {
+        let content = ScratchContent {
+            worker: WorkerId(1),
+            mount: file.mount,
+            id: self.holder,
+        };
+        let held = &self.cluster.fleet.held;
+        held.lock().insert(content.id, self.bytes.clone());
+        let publish = async |name, replaces, base: Ino| {
+            let content = content.fingerprint(self.bytes.len() as u64);
+            let op = self.publication(name, content, replaces, SCRATCH_PREFIX.into());
+            let origin = Origin {
+                holder: self.holder,
+                base: base.0,
+                ..Origin::default()
+            };
+            self.cluster.apply_as(op, origin).await
+        };
+        match publish(name.clone(), replaces, file.id.ino).await {
+            Err(error) if error.code == Code::AlreadyExists => {
+                let beside = Name::new([name.as_bytes(), b".conflict-", &self.bytes].concat())?;
+                publish(beside, None, Ino(0)).await?;
+                Err(Error::new(Code::Stale, error.message))
+            }
+            published => published,
+        }
+    }
+
+    fn publication(
+        &self,
+        name: Name,
+        content: Fingerprint,
+        replaces: Option<Fingerprint>,
+        key: Bytes,
+    ) -> Op {
+        Op::Publish {
+            parent: self.dir,
+            name,
+            access: ACCESS,
+            content,
+            mtime_ns: now_ns(),
+            details: Details::default(),
+            replaces,
+            key: Some(key),
+        }
+    }
+
+    async fn store_orphan(
+        &self,
+        mut file: FileRef,
+        name: Name,
+        mut replaces: Option<Fingerprint>,
+    ) -> Result<()> {
+        let files = DirtyFiles {
+            prefix: file.key.slice(..file.key.len() - name.as_bytes().len()),
+            files: 1,
+            oldest_ns: now_ns(),
+            newest_ns: now_ns(),
+            ..DirtyFiles::default()
+        };
+        let dirty = &self.cluster.fleet.dirty;
+        dirty.lock().insert(self.holder, (file.mount, files));
+        trace(&format!("{} is dirty", self.bytes.escape_ascii()));
+        self.stage.set(Stage::Lost);
+        sleep(Duration::from_secs(20)).await;
         loop {
-            match self
-                .commit(&mut file.clone(), name.clone(), replaces.clone(), mode)
-                .await
-            {
-                Err(error)
-                    if mode != Mode::Through
-                        && (error.code.is_transient() || error.code == Code::Unconfirmed) =>
-                {
+            let stored = async {
+                self.locate(&mut file, &name, &mut replaces).await?;
+                let (mut file, replaces) = (file.clone(), replaces.clone());
+                self.commit(&mut file, name.clone(), replaces, Mode::Orphan)
+                    .await
+            };
+            match stored.await {
+                Err(error) if error.code.is_transient() || error.code == Code::Unconfirmed => {
                     up_to(1_000).await;
                 }
-                // "The rename of a directory is no single step": it is uploaded, and a volume reports it as a problem.
-                Err(error) if error.code == Code::NotFound && self.cluster.has_cut_rename.get() => {
+                stored => {
                     dirty.lock().remove(&self.holder);
-                    return Err(error);
-                }
-                // It stays dirty.
-                Err(error) if error.code != Code::Stale => return Err(error),
-                committed => {
-                    dirty.lock().remove(&self.holder);
-                    acknowledged.get_or_insert_with(now);
-                    return committed;
+                    return stored;
                 }
             }
         }
+    }
+
+    /// Asks the leader for the key of an orphan, and for the version that it replaces.
+    async fn locate(
+        &self,
+        file: &mut FileRef,
+        name: &Name,
+        replaces: &mut Option<Fingerprint>,
+    ) -> Result<()> {
+        let locate = async |term: &Term| {
+            let meta = term.context.namespace.meta();
+            let mut key = file.key.clone();
+            if let Some(dir) = meta.dir_state(self.dir)?
+                && meta.path(self.dir)?.is_some()
+            {
+                term.context.namespace.require_renamed(self.dir)?;
+                key = [&dir.prefix, name.as_bytes()].concat().into();
+            }
+            term.context.through.flush_key(file.mount, &key).await?;
+            let is_continued = meta.parent(file.id.ino)? == Some((self.dir, name.clone()));
+            let base = meta.file_ref(file.id.ino)?.filter(|_| is_continued);
+            Ok((key, base.map(|it| it.fingerprint)))
+        };
+        let (key, base) = self.cluster.call(locate).await?;
+        file.key = key;
+        *replaces = base.or(replaces.take());
+        Ok(())
     }
 
     /// Takes the key that the file has after the rename of a directory.
@@ -226,7 +305,12 @@ impl Writer<'_> {
         let (mut uploads, mut conflict) = (Uploads::default(), Ok(()));
         loop {
             let since = self.cluster.meta().applied();
-            let content = match self.upload(file, replaces.clone()).await {
+            let to = (file.mount, &file.key[..]);
+            let upload = self
+                .cluster
+                .fleet
+                .upload(to, self.bytes.clone(), replaces.clone());
+            let content = match upload.await {
                 Err(error) if error.code == Code::Stale && conflict.is_ok() => {
                     let suffix = [b".conflict-", &self.bytes[..]].concat();
                     (file.key, name) = (
@@ -256,21 +340,9 @@ impl Writer<'_> {
                     })
                     .await
             } else {
-                self.cluster
-                    .apply(
-                        Op::Publish {
-                            parent: self.dir,
-                            name: name.clone(),
-                            access: ACCESS,
-                            content,
-                            mtime_ns: now_ns(),
-                            details: Details::default(),
-                            replaces: replaces.clone(),
-                            key: Some(file.key.clone()),
-                        },
-                        since,
-                    )
-                    .await
+                let op =
+                    self.publication(name.clone(), content, replaces.clone(), file.key.clone());
+                self.cluster.apply(op, since).await
             };
             match published {
                 Err(error)
@@ -290,55 +362,5 @@ impl Writer<'_> {
                 published => return published.and(conflict),
             }
         }
-    }
-
-    /// As a worker does it.
-    async fn upload(
-        &self,
-        FileRef { mount, key, .. }: &FileRef,
-        mut replaces: Option<Fingerprint>,
-    ) -> Result<Fingerprint> {
-        let store = self.cluster.fleet.store(*mount);
-        for _ in 0..3 {
-            match store
-                .writer()
-                .unwrap()
-                .put(NewObject::new(
-                    key,
-                    self.bytes.clone(),
-                    &replaces.clone().into(),
-                ))
-                .await
-            {
-                Err(error) if error.code == Code::Stale => {}
-                stored => return Ok(stored?.content),
-            }
-            let Some(now) = store.version(key).await? else {
-                break;
-            };
-            if read(&*store, key, &now)
-                .await
-                .is_ok_and(|found| found == self.bytes)
-            {
-                return Ok(now);
-            }
-            let Some(old) = replaces.filter(|_| store.side(Side::Secondary).is_some()) else {
-                break;
-            };
-            let Some(now) = store.version(key).await? else {
-                break;
-            };
-            replaces = Some(after_move(
-                &old,
-                now,
-                self.cluster
-                    .call(async |term| term.context.through.last_move(*mount, key).await)
-                    .await?,
-            ));
-        }
-        Err(Error::new(
-            Code::Stale,
-            "another program has changed the file",
-        ))
     }
 }

@@ -22,6 +22,8 @@ pub(super) struct Tracker {
     /// Set if it knows the series.
     worker: Option<Arc<dyn LocalWorker>>,
     pub(super) edits: Edits,
+    /// What has changed since the content was copied from its twin.
+    pub(super) since_copy: Ranges,
 }
 
 /// The differences to a version in the under store.
@@ -68,6 +70,7 @@ impl Default for Tracker {
             longest: Some(0),
             worker: None,
             edits: Edits::default(),
+            since_copy: Ranges::default(),
         }
     }
 }
@@ -75,6 +78,7 @@ impl Default for Tracker {
 impl Tracker {
     pub(super) fn wrote(&mut self, range: Range<u64>) {
         self.edits.ranges.add(range.clone());
+        self.since_copy.add(range.clone());
         let run = self.unreported.add(range);
         self.longest = self.longest.map(|it| it.max(run));
     }

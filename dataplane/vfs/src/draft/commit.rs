@@ -1,7 +1,7 @@
 //! The commit of every writer: a worker uploads, the masters publish, and the cache adopts what was written.
 
 use super::context::Context;
-use forebay_client::{Changes, Result, commit::Uploads};
+use forebay_client::{Result, commit::Uploads};
 use forebay_types::{Ino, object::Receipt};
 use std::{fs::File, sync::Arc};
 
@@ -34,10 +34,10 @@ impl Context {
     }
 
     /// Gives the cache a content that is published as `ino`, and that nobody changes any more.
-    pub(crate) async fn adopt(&self, content: Arc<File>, ino: Ino, changes: Option<Changes>) {
+    pub(crate) async fn adopt(&self, content: Arc<File>, ino: Ino) {
         let adopted = async {
             let published = self.vfs.namespace().file_ref(ino, true).await?;
-            self.worker()?.adopt(content, &published, changes).await
+            self.worker()?.adopt(content, &published).await
         };
         if let Err(error) = adopted.await {
             tracing::debug!(%error, %ino, "the cache does not keep what was written");

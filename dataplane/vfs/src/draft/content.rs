@@ -81,6 +81,13 @@ impl Draft {
         id: DraftId,
         record: DraftRecord,
     ) -> Result<Draft> {
+        if let Some(mut content) = context.recent.take(record.attr.ino) {
+            content.tracker.edits = record.stored.clone().map(Edits::of).unwrap_or_default();
+            let progress = Progress::unchanged(Custody::Frozen);
+            let mut state = State::new(context, record, content.file.clone(), progress);
+            state.content = content;
+            return Ok(Draft::new(context, id, state));
+        }
         // The worker knows whether the mount can be written.
         let content = context.worker()?.create_draft(record.mount).await?;
         let custody = if record.attr.size == 0 {
@@ -436,7 +443,7 @@ impl Turn<'_> {
                 });
             }
             None if self.state.lock().progress.is_writable() => {}
-            None => self.continue_with(&from, self.copy_of(&from).await?, |_| {}),
+            None => self.thaw(&from).await?,
         }
         Ok(())
     }

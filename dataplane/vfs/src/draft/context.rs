@@ -1,9 +1,6 @@
 //! What all drafts of a volume share.
 
-use super::{
-    batch::Batches, directory_times::DirectoryTimes, held::Held, name_index::NameIndex,
-    table::Drafts,
-};
+use super::{directory_times::DirectoryTimes, held::Held, name_index::NameIndex, table::Drafts};
 use crate::vfs::Vfs;
 use async_trait::async_trait;
 use forebay_client::{Error, LocalWorker, Result};
@@ -42,7 +39,7 @@ pub(crate) struct Context {
     pub(crate) locks: Option<Held>,
     pub(crate) drafts: Weak<Drafts>,
     pub(crate) names: Arc<NameIndex>,
-    pub(crate) batches: Batches,
+    pub(crate) recent: super::RecentContents,
     pub(crate) times: DirectoryTimes,
     pub(crate) runtime: Handle,
 }

@@ -1,13 +1,12 @@
-//! Leaves a draft with the worker while the under store does not have it.
+//! Leaves a draft with the workers while the masters do not have it.
 
 use super::{
-    disk::{failed, now_ns},
-    file::{DirtyCopy, Draft},
+    disk::now_ns,
+    file::{DirtyCopy, Draft, State},
     guard::Changing,
-    progress::{Event, Save, Stage},
+    progress::{Event, Revision, Save, Stage},
 };
-use forebay_client::{Changes, DraftRecord, Error, Keep, Result};
-use forebay_types::ContentId;
+use forebay_client::{Changes, DraftRecord, Error, Hold, Keep, Result};
 use std::{fs::File, sync::Arc};
 use tokio::sync::MutexGuard;
 
@@ -32,20 +31,13 @@ impl Draft {
         is_whole && state.dirty.is_some()
     }
 
-    pub(super) async fn send_to_worker(
-        &self,
-        file: &Arc<File>,
-        keep: Keep,
-    ) -> Result<Option<ContentId>> {
-        let id = ContentId::of(file).map_err(|error| failed("identify", &error))?;
-        let is_taken = self.context.worker()?.keep_draft(file.clone(), keep);
-        Ok(is_taken.await?.then_some(id))
-    }
-
-    async fn withdraw(&self, file: Arc<File>) {
-        let withdrawn = async { self.context.worker()?.forget_draft(file).await };
-        if let Err(error) = withdrawn.await {
-            tracing::warn!(%error, "the worker still has a dirty file that is no longer needed, and will upload it again");
+    /// The worker asks the masters about a copy that they may know.
+    async fn withdraw(&self, copy: DirtyCopy) {
+        let withdrawn = async { self.context.worker()?.forget_draft(copy.file).await };
+        if !copy.is_offered
+            && let Err(error) = withdrawn.await
+        {
+            tracing::warn!(%error, "the worker still has a dirty file that is no longer needed, and will upload it");
         }
     }
 
@@ -83,88 +75,98 @@ impl Changing<'_> {
         self.is_changed() && self.make_dirty(durability).await
     }
 
-    /// Gives the worker the file as it is now. Returns `false` if the under store has to have it instead.
+    /// Gives the worker the file as it is now. Returns whether that makes it as safe as its mount promises.
     pub(crate) async fn make_dirty(self, durability: Durability) -> bool {
-        self.report_content(durability, false).await
+        let present = |state: &State| Some((state.content.file.clone(), state.progress.latest()));
+        match self
+            .keep(durability, &self.reporting.lock().await, present)
+            .await
+        {
+            Ok(hold) => hold.is_some_and(|hold| hold.is_safe),
+            Err(error) => {
+                tracing::debug!(%error, "the worker cannot take a dirty file now");
+                false
+            }
+        }
     }
 
     /// Gives the worker the present name and attributes of the dirty copy. That stays, also if a program has emptied the file since.
     pub(super) async fn report_record(self) {
-        self.report_content(Durability::Crash, true).await;
+        let copy = |state: &State| match state.dirty.as_ref()? {
+            _ if state.is_safe() => Some((state.content.file.clone(), state.progress.latest())),
+            earlier => Some((earlier.file.clone(), earlier.revision)),
+        };
+        if let Err(error) = self
+            .keep(Durability::Crash, &self.reporting.lock().await, copy)
+            .await
+        {
+            tracing::debug!(%error, "the worker has an earlier record of a dirty file");
+        }
     }
 
-    async fn report_content(self, durability: Durability, keeps_copy: bool) -> bool {
-        let reporting = self.reporting.lock().await;
-        let (file, record, revision, before) = {
+    /// Makes the chosen revision the dirty copy. `None`: there is none, or the workers do not hold files of this mount.
+    pub(super) async fn keep(
+        self,
+        durability: Durability,
+        reporting: &MutexGuard<'_, Reporting>,
+        choose: impl FnOnce(&State) -> Option<(Arc<File>, Revision)>,
+    ) -> Result<Option<Hold>> {
+        let (file, revision, record, before, edits) = {
             let state = self.state.lock();
-            if !state.is_changed() {
-                return true;
-            }
-            if state.record.is_scratch() {
-                return false;
-            }
-            let (file, revision) = match &state.dirty {
-                None if keeps_copy => return true,
-                Some(dirty) if keeps_copy && !state.is_safe() => {
-                    (dirty.file.clone(), dirty.revision)
-                }
-                _ => (state.content.file.clone(), state.progress.latest()),
+            let is_wanted = state.is_changed() && !state.record.is_scratch();
+            let Some((file, revision)) = choose(&state).filter(|_| is_wanted) else {
+                return Ok(None);
             };
-            (file, state.record.clone(), revision, state.dirty.clone())
+            let stored = state
+                .record
+                .stored
+                .as_ref()
+                .filter(|it| it.size > Changes::SMALL_FILE);
+            let edits = stored.and_then(|version| state.edits(&file, version));
+            let record = DraftRecord {
+                adopted: state.record.adopted && state.has(&file),
+                ..state.record.clone()
+            };
+            (file, revision, record, state.dirty.clone(), edits)
         };
+        let same = before.as_ref().filter(|it| Arc::ptr_eq(&it.file, &file));
+        let unmodified = same.filter(|it| it.revision == revision);
         // What replaces a record that survives a power cut has to survive it, too.
         let was_durable = before.as_ref().is_some_and(|before| before.is_durable);
         let is_durable = was_durable || durability == Durability::PowerCut;
-        let unmodified = before
-            .as_ref()
-            .filter(|before| before.revision == revision && Arc::ptr_eq(&before.file, &file));
-        // Only an embedded worker has to know of an upload. A FUSE host assumes one for each dirty file of its predecessor.
-        let is_embedded = self
-            .context
-            .worker()
-            .is_ok_and(|worker| worker.is_embedded());
-        let is_known = |before: &DirtyCopy| {
-            let maybe_stored = if is_embedded {
-                record.maybe_stored
-            } else {
-                before.record.maybe_stored
-            };
-            before.record
-                == DraftRecord {
-                    maybe_stored,
-                    ..record.clone()
-                }
-        };
-        if unmodified.is_some_and(is_known) && is_durable == was_durable {
-            return true;
+        let known = unmodified.filter(|it| it.record == record && is_durable == was_durable);
+        if let Some(hold) = known.and_then(|it| it.hold) {
+            return Ok(Some(hold));
         }
         let since_ns = before.as_ref().map_or_else(now_ns, |it| it.since_ns);
         let keep = Keep {
             changes: unmodified
                 .is_none()
-                .then(|| self.changes(&file, &reporting))
+                .then(|| self.changes(&file, reporting))
                 .flatten(),
+            edits,
             since_ns,
             record: record.clone(),
             is_durable,
             is_modified: unmodified.is_none(),
         };
-        let id = match self.send_to_worker(&file, keep).await {
-            Ok(Some(id)) => id,
-            Ok(None) => return false,
-            Err(error) => {
-                tracing::warn!(%error, "the worker cannot take a dirty file: the under store has to take it at once");
-                return false;
-            }
+        let Some(hold) = self
+            .context
+            .worker()?
+            .keep_draft(file.clone(), keep)
+            .await?
+        else {
+            return Ok(None);
         };
         {
             let mut state = self.edit();
-            // An upload may have ended meanwhile.
-            let now = state.dirty.as_ref();
-            let since_ns = now.map_or(since_ns, |now| now.since_ns.max(since_ns));
+            if hold.is_safe {
+                state.replicated_mtime_ns = Some(record.attr.mtime_ns);
+            }
             state.dirty = Some(DirtyCopy {
                 file: file.clone(),
-                id,
+                hold: Some(hold),
+                is_offered: same.is_some_and(|it| it.is_offered),
                 record,
                 revision,
                 is_durable,
@@ -173,9 +175,9 @@ impl Changing<'_> {
             state.apply(Event::Accepted(revision));
         }
         if let Some(before) = before.filter(|before| !Arc::ptr_eq(&before.file, &file)) {
-            self.withdraw(before.file).await;
+            self.withdraw(before).await;
         }
-        true
+        Ok(Some(hold))
     }
 
     /// What the worker has yet to learn of a content.
@@ -225,7 +227,7 @@ impl Changing<'_> {
             state.dirty.take_if(is_done)
         };
         if let Some(done) = done {
-            self.withdraw(done.file).await;
+            self.withdraw(done).await;
         }
     }
 

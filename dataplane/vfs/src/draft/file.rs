@@ -14,8 +14,8 @@ use super::{
 };
 use crate::vfs::OpenFile;
 use bytes::Bytes;
-use forebay_client::{DraftRecord, Error, Result, object::forget_bytes};
-use forebay_types::{Attr, Code, ContentId, Fingerprint, Ino, MountId, Name, Ranges, Xattrs};
+use forebay_client::{DraftRecord, Error, Hold, Result, object::forget_bytes};
+use forebay_types::{Attr, Code, Fingerprint, Ino, MountId, Name, Ranges, Xattrs};
 use std::{
     fs::{File, Metadata},
     os::unix::fs::MetadataExt as _,
@@ -28,8 +28,6 @@ use tokio::{
 
 pub(crate) struct Draft {
     pub(crate) id: DraftId,
-    /// The last commit of its dirty copy has failed.
-    pub(crate) is_stuck: AtomicBool,
     /// The rename of a directory may have changed its key.
     pub(super) may_have_moved: AtomicBool,
     pub(super) context: Arc<Context>,
@@ -54,6 +52,10 @@ pub(super) struct State {
     pub(super) placed_in: Option<Ino>,
     /// It was last saved by a `close`.
     pub(super) is_flushed: bool,
+    /// What was published is not as safe as its mount promises before the under store has it.
+    pub(super) needs_store: bool,
+    /// The time of the last version that other workers have got. They store it if they take this node for lost.
+    pub(super) replicated_mtime_ns: Option<i64>,
 }
 
 /// The local file of a draft, with everything that ends when another one takes its place.
@@ -67,6 +69,7 @@ pub(super) struct Content {
     pub(super) tracker: Tracker,
     /// The file that this one is a copy of, if that is uploaded in its place.
     pub(super) forked: Option<(Weak<File>, Forked)>,
+    pub(super) twin: Option<super::twin::Twin>,
     /// The published version, while the draft is unfetched.
     pub(super) original: Arc<OnceCell<OpenFile>>,
 }
@@ -75,7 +78,10 @@ pub(super) struct Content {
 #[derive(Clone)]
 pub(super) struct DirtyCopy {
     pub(super) file: Arc<File>,
-    pub(super) id: ContentId,
+    /// `None`: a predecessor of this process has left it with the worker.
+    pub(super) hold: Option<Hold>,
+    /// The masters may know it, so only they can end it.
+    pub(super) is_offered: bool,
     pub(super) record: DraftRecord,
     pub(super) revision: Revision,
     /// It survives a power cut.
@@ -93,6 +99,7 @@ impl Content {
             streaming: Streaming::NEW,
             tracker: Tracker::default(),
             forked: None,
+            twin: None,
             original: Arc::default(),
         }
     }
@@ -149,6 +156,8 @@ impl State {
             is_claimed: false,
             placed_in: Some(context.vfs.namespace().lost_below()),
             is_flushed: false,
+            needs_store: false,
+            replicated_mtime_ns: None,
         }
     }
 
@@ -202,17 +211,6 @@ impl State {
         if attr.has_xattrs {
             forget_bytes(&mut self.record.xattrs);
             attr.has_xattrs = !self.record.xattrs.is_empty();
-        }
-    }
-
-    /// Makes the dirty copy of a live file stand for its latest revision, so that it is not uploaded twice.
-    pub(super) fn advance_dirty(&mut self) {
-        let (latest, is_due) = (
-            self.progress.latest(),
-            self.record.is_live && self.is_safe(),
-        );
-        if let Some(dirty) = self.dirty.as_mut().filter(|_| is_due) {
-            dirty.revision = latest;
         }
     }
 
@@ -270,7 +268,6 @@ impl Draft {
             id,
             context: context.clone(),
             turn: Mutex::default(),
-            is_stuck: AtomicBool::new(false),
             may_have_moved: AtomicBool::new(false),
             reporting: Mutex::default(),
             users: parking_lot::Mutex::default(),
@@ -393,12 +390,6 @@ impl Draft {
         self.state.lock().progress.is_emptied()
     }
 
-    /// Whether the under store has what was written, although the masters may not know that.
-    pub(crate) fn is_uploaded(&self) -> bool {
-        let stage = &self.state.lock().progress.stage;
-        matches!(stage, Stage::Uploaded | Stage::Published)
-    }
-
     /// Whether the worker has a link to the present content.
     pub(crate) fn is_safe(&self) -> bool {
         self.state.lock().is_safe()
@@ -409,18 +400,32 @@ impl Draft {
         self.state.lock().dirty.is_some()
     }
 
-    /// What the worker knows the dirty copy as, and since when the under store has lacked it.
-    pub(crate) fn dirty_copy(&self) -> Option<(ContentId, i64)> {
-        let state = self.state.lock();
-        state.dirty.as_ref().map(|dirty| (dirty.id, dirty.since_ns))
+    /// Since when the workers have had a copy that the masters lack.
+    pub(crate) fn dirty_since_ns(&self) -> Option<i64> {
+        self.state.lock().dirty.as_ref().map(|dirty| dirty.since_ns)
     }
 
-    /// Whether it is dirty since an `fsync`, and was not changed afterwards. The kernel reports its `close` a moment later.
-    pub(crate) fn is_synced_and_closed(&self) -> bool {
+    /// Whether it is dirty, and no program is going to change it. The kernel reports a `close` a moment later.
+    pub(crate) fn is_dirty_and_closed(&self) -> bool {
         let state = self.state.lock();
-        state.progress.stage == Stage::Dirty
-            && state.dirty.as_ref().is_some_and(|dirty| dirty.is_durable)
-            && (self.writers() == 0 || state.is_flushed)
+        let is_flushed = state.is_flushed && state.progress.stage == Stage::Dirty;
+        state.dirty.is_some() && (self.writers() == 0 || is_flushed)
+    }
+
+    /// Whether the masters may know its dirty copy, although they have not answered.
+    pub(crate) fn may_be_published(&self) -> bool {
+        self.state
+            .lock()
+            .dirty
+            .as_ref()
+            .is_some_and(|it| it.is_offered)
+    }
+
+    /// Whether workers may hold the version that it continues.
+    pub(crate) fn may_be_held(&self) -> bool {
+        let record = &self.state.lock().record;
+        let stored = record.stored.as_ref();
+        stored.is_some_and(|it| forebay_types::ScratchContent::may_be_held(it, record.mount))
     }
 
     pub(super) fn users(&self) -> Users {

@@ -52,6 +52,11 @@ impl Drop for Guard {
 }
 
 impl Draft {
+    /// For a draft that has left its table, so that nobody has to learn of the change.
+    pub(super) fn end(self: &Arc<Draft>) {
+        Changing(self).bequeath();
+    }
+
     pub(crate) fn guard(self: &Arc<Draft>) -> Guard {
         Guard {
             draft: self.clone(),

@@ -2,7 +2,6 @@
 //! states and locks, and decides when which step is taken.
 
 mod attributes;
-mod batch;
 mod changes;
 mod commit;
 mod content;
@@ -12,22 +11,22 @@ mod dirty;
 mod disk;
 mod file;
 mod guard;
+mod handing;
 mod held;
 mod name_index;
 mod names;
 mod persist;
 mod progress;
 mod room;
-mod scratch;
 mod snapshot;
 mod space;
 mod spool;
 mod stray;
 mod streaming;
 mod table;
+mod twin;
 mod users;
 
-pub(crate) use batch::Batches;
 pub(crate) use commit::Steps;
 pub(crate) use context::Context;
 pub use context::{DraftId, Observer, Place};
@@ -37,9 +36,9 @@ pub use disk::now_ns;
 pub(crate) use file::Draft;
 pub(crate) use guard::{Changing, Turn, Turns, in_turns};
 pub(crate) use held::{ANYBODY, Held, LOCAL, lost_lock};
-pub(crate) use persist::publication;
 pub(crate) use progress::{Answerer, Save};
 pub use snapshot::{DirtySnapshot, Snapshot};
 pub(crate) use spool::Spool;
 pub(crate) use table::Drafts;
+pub(crate) use twin::RecentContents;
 pub(crate) use users::Role;

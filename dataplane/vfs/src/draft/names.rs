@@ -2,16 +2,14 @@
 
 use super::{
     context::Place,
-    dirty::Durability,
     disk::now_ns,
     file::{Content, Draft},
     guard::{Changing, Turn},
-    progress::{Answerer, Custody, Event},
+    progress::{Custody, Event},
 };
 use bytes::Bytes;
-use forebay_client::{DraftRecord, Error, Result, Upload};
-use forebay_proto::v1::Seen;
-use forebay_types::{AccessChange, Attr, Code, FileKind, FileRef, Ino};
+use forebay_client::{DraftRecord, Error, Result};
+use forebay_types::{Attr, Code, FileKind, FileRef, Ino};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// Whether a published file is the version that a draft continues.
@@ -27,32 +25,6 @@ fn is_base_of(draft: &DraftRecord, found: &Attr, file: &FileRef) -> bool {
 }
 
 impl Draft {
-    /// What the under store has under a name that has no draft. `None`: not what the masters have `found`.
-    async fn target(
-        &self,
-        to: &Place,
-        found: Option<Attr>,
-        seen: Option<Seen>,
-    ) -> Result<Option<DraftRecord>> {
-        let namespace = self.context.vfs.namespace();
-        let own = self.record();
-        let Some(attr) = found else {
-            return match namespace.new_file(to.0, &to.1).await {
-                Ok(file) => Ok(Some(DraftRecord::new(file, own.attr, own.xattrs, None))),
-                // Another node has just created it.
-                Err(error) if error.code == Code::AlreadyExists => Ok(None),
-                Err(error) => Err(error),
-            };
-        };
-        let file = match namespace.file_to_write(attr.ino, seen).await {
-            Err(error) if error.code == Code::Stale => return Ok(None),
-            file => file?,
-        };
-        // What was changed in the under store before this moment is no conflict.
-        let is_current = namespace.is_current(&file).await?;
-        Ok(is_current.then(|| DraftRecord::new(file, attr, own.xattrs, None)))
-    }
-
     /// Whether its directory is known to have other keys by now. A stray goes by its key, not by its directory.
     pub(super) async fn has_moved(&self) -> bool {
         let vfs = &self.context.vfs;
@@ -86,27 +58,6 @@ impl Changing<'_> {
 }
 
 impl Turn<'_> {
-    /// Deletes what an upload without an answer may have left. Otherwise a removed file would come back.
-    pub(crate) async fn retract(&self) -> Result<()> {
-        let (record, unanswered) = {
-            let state = self.state.lock();
-            (state.record.clone(), state.unanswered.clone())
-        };
-        if let (None, Some(content)) = (record.stored, unanswered) {
-            let from = Upload {
-                mount: record.mount,
-                key: record.key,
-                replaces: None,
-                is_streamed: false,
-                edits: None,
-                access: AccessChange::default(),
-            };
-            self.context.worker()?.retract(content, from).await?;
-            self.edit().unanswered = None;
-        }
-        Ok(())
-    }
-
     /// Takes its name away. It stays until it is closed, and is not persisted again.
     pub(crate) async fn set_removed(&self) {
         let place = self.place();
@@ -143,70 +94,6 @@ impl Turn<'_> {
         Ok(())
     }
 
-    /// Renames a dirty file of which the under store has nothing yet: it gets the new name only. `replaced`: the draft with
-    /// that name. Returns `false` if the masters have to do it.
-    pub(crate) async fn rename_dirty(
-        &self,
-        to: &Place,
-        no_replace: bool,
-        seen: Option<Seen>,
-        replaced: Option<&Turn<'_>>,
-    ) -> Result<bool> {
-        let before = self.record();
-        let mut both = [self].into_iter().chain(replaced);
-        let is_unclear = both.any(|draft| draft.state.lock().unanswered.is_some());
-        if !self.is_changed() || self.rules().moves != Answerer::Draft || is_unclear {
-            return Ok(false);
-        }
-        let found = self.context.vfs.lookup(to.0, &to.1).await?.value;
-        let is_file = |attr: Attr| attr.kind == FileKind::File;
-        if (replaced.is_some() || found.is_some()) && (no_replace || !found.is_none_or(is_file)) {
-            return Ok(false);
-        }
-        // One that is only read has no lease, so its key and its version may be outdated.
-        let target = match replaced.filter(|replaced| replaced.is_written()) {
-            Some(replaced) => Some(replaced.record()),
-            None => self.target(to, found, seen).await?,
-        };
-        let Some(target) = target.filter(|target| target.mount == before.mount) else {
-            return Ok(false);
-        };
-        let claim = if no_replace {
-            self.context.claim(to).await?
-        } else {
-            None
-        };
-        {
-            let mut state = self.edit();
-            state.set_base(target.stored);
-            let record = &mut state.record;
-            record.place = Some(to.clone());
-            (record.attr.ino, record.attr.ctime_ns) = (target.attr.ino, now_ns());
-            record.key = target.key;
-            record.is_live = target.is_live;
-        }
-        if !self.make_dirty(Durability::Crash).await {
-            self.edit().set_record(before);
-            // The masters would refuse the rename to a claimed name.
-            if let Some(claim) = claim {
-                claim.keep();
-                self.context.unclaim(to).await;
-            }
-            return Ok(false);
-        }
-        if let Some(from) = before.place.filter(|_| self.end_claim()) {
-            self.context.unclaim(&from).await;
-        }
-        let is_claimed = claim.map(super::context::Claim::keep).is_some();
-        if is_claimed || replaced.is_some_and(Turn::end_claim) {
-            self.edit().is_claimed = true;
-        }
-        if let Some(replaced) = replaced {
-            replaced.set_removed().await;
-        }
-        Ok(true)
-    }
-
     /// Records the new name of a scratch file, whose inode and content stay.
     pub(crate) fn set_place(&self, place: Place) {
         let mut state = self.edit();
@@ -219,7 +106,7 @@ impl Turn<'_> {
     pub(crate) async fn settle(&self, place: Place, found: Attr) -> Result<()> {
         let (namespace, ino) = (self.context.vfs.namespace(), found.ino);
         namespace.distrust(ino);
-        let file = namespace.file_ref(ino, true).await?;
+        let file = namespace.file_at_its_key(ino).await?;
         if !is_base_of(&self.record(), &found, &file) {
             self.set_key(place, file.key).await;
             return Ok(());

@@ -3,7 +3,8 @@
 use super::{
     attributes::changed_between,
     commit::Steps,
-    disk::{now_ns, stopping},
+    dirty::Durability,
+    disk::stopping,
     file::Draft,
     guard::{Changing, Turn},
     progress::{Custody, Event, Revision},
@@ -11,39 +12,15 @@ use super::{
 };
 use bytes::Bytes;
 use forebay_client::{
-    DraftRecord, Error, Result, StreamEvent, Upload, commit::is_erased, session::Author,
+    DraftRecord, Result, StreamEvent, Upload, commit::is_erased, session::Author,
 };
-use forebay_types::{Access, Code, Fingerprint, Ino, Op, PAGE_SIZE, SetAttr, object::Receipt};
+use forebay_types::{Code, Fingerprint, Ino, Op, SetAttr, object::Receipt};
 use std::{fs::File, sync::Arc};
 
 /// How often an upload reports attributes that a program has set meanwhile.
 const CATCH_UPS: usize = 8;
 /// How often an upload is repeated because its directory was renamed meanwhile.
 const MOVES: usize = 4;
-
-/// The operation that gives the name in `record` an uploaded content.
-pub(crate) fn publication(
-    record: &DraftRecord,
-    content: Fingerprint,
-    replaces: Option<Fingerprint>,
-) -> Result<Op> {
-    let removed = || Error::new(Code::Internal, "a removed file cannot be published");
-    let ((parent, name), attr) = (record.place.clone().ok_or_else(removed)?, &record.attr);
-    Ok(Op::Publish {
-        parent,
-        name,
-        access: Access {
-            mode: attr.mode,
-            uid: attr.uid,
-            gid: attr.gid,
-        },
-        content,
-        mtime_ns: attr.mtime_ns,
-        details: record.details(),
-        replaces,
-        key: Some(record.key.clone()),
-    })
-}
 
 /// A revision of a draft during its commit.
 struct Version<'a> {
@@ -58,19 +35,11 @@ impl Steps for Version<'_> {
 
     async fn upload(&mut self) -> Result<Receipt> {
         let draft = self.draft;
-        // An empty file may be a marker, which waits for the others.
-        let is_batched = draft.is_dirty()
-            && draft.writers() == 0
-            && (1..=PAGE_SIZE).contains(&draft.attr().size);
-        let member = is_batched.then(|| draft.context.batches.join());
         let content = draft.upload(self.record, self.file.clone()).await?;
         {
             let mut state = draft.edit();
             state.set_base(Some(content.clone()));
             state.apply(Event::Uploaded(self.revision));
-        }
-        if let Some(member) = member {
-            member.uploaded().await;
         }
         Ok(content.into())
     }
@@ -103,7 +72,8 @@ impl Draft {
     ) -> Result<Ino> {
         let namespace = self.context.vfs.namespace();
         let times = &self.context.times;
-        let publish = publication(record, content, replaces)?;
+        let base = replaces.as_ref().map_or(0, |_| record.attr.ino.0);
+        let publish = record.publication(content, replaces)?;
         let dir = record.place.as_ref().map_or(Ino::ROOT, |(dir, _)| *dir);
         let before = namespace.attr(dir).await.ok();
         if let Some(before) = &before {
@@ -118,6 +88,7 @@ impl Draft {
                 Author {
                     since,
                     extends,
+                    base,
                     ..Author::default()
                 },
                 &|| Ok(()),
@@ -190,16 +161,10 @@ impl Changing<'_> {
     /// Uploads and publishes what was written. It continues when the caller gives up. `Stale`: another program has
     /// put something else under the name. That stays, and what was written gets a name beside it.
     pub(crate) async fn persist(self) -> Result<()> {
-        self.persist_unless(|_| false).await?;
-        if self.is_dirty() {
-            let _alone = self.turn().await;
-            let _rest = self.rest().await;
-            self.end_dirty().await;
-        }
-        Ok(())
+        self.persist_unless(|_| false).await
     }
 
-    /// The same for a dirty file whose turn it is. While it is open, it is persisted as it was last saved, with the changes
+    /// The same for a dirty file that no program waits for. While it is open, it is persisted as it was last saved, with the changes
     /// in place since.
     pub(crate) async fn persist_dirty(self) -> Result<()> {
         if self.writers() == 0 {
@@ -247,13 +212,7 @@ impl Changing<'_> {
         if is_wanted {
             // First: a successor must not write into what the cache has.
             self.report().await;
-            let changes = {
-                let reporting = self.reporting.lock().await;
-                self.is_dirty()
-                    .then(|| self.changes(&file, &reporting))
-                    .flatten()
-            };
-            self.context.adopt(file, ino, changes).await;
+            self.context.adopt(file, ino).await;
         }
         self.end_dirty().await;
     }
@@ -273,54 +232,32 @@ impl Turn<'_> {
         if is_left(self) {
             return Ok(());
         }
-        if file.metadata().is_ok_and(|file| file.len() == 0) {
-            Box::pin(self.persist_earlier(&file)).await?;
-        }
         self.persist_now(file, progress.latest()).await
     }
 
-    /// Persists the dirty copy of a draft that has been emptied since. An empty file waits for the dirty data of its
-    /// directory, and that copy could not get its turn meanwhile.
-    async fn persist_earlier(&self, empty: &Arc<File>) -> Result<()> {
-        let is_published = |revision| self.state.lock().progress.has_published(revision);
-        let dirty = self.state.lock().dirty.clone();
-        if let Some(dirty) =
-            dirty.filter(|it| !Arc::ptr_eq(&it.file, empty) && !is_published(it.revision))
-        {
-            let persisted = self.persist_now(dirty.file, dirty.revision).await;
-            // After a conflict, the empty content follows it to the other name.
-            if !is_published(dirty.revision) {
-                return persisted;
-            }
-            self.end_dirty().await;
-        }
-        Ok(())
-    }
-
-    /// Writers wait for a local copy, not for the under store.
+    /// Writers wait for a local copy, not for the masters.
     async fn persist_open(&self) -> Result<()> {
         let dirty = {
             let (_rest, file) = self.rest().await;
+            if self.is_safe() {
+                self.make_dirty(Durability::Crash).await;
+            }
             let _reporting = self.reporting.lock().await;
             if !self.state.lock().has(&file) {
-                // It was truncated meanwhile, and programs may be writing. The worker gives it another turn.
+                // It was truncated meanwhile, and programs may be writing. It gets another turn.
                 return Ok(());
             }
-            if self.is_safe() {
+            let is_shared = self.is_safe() && self.state.lock().progress.is_writable();
+            if is_shared {
                 let copy = self.copy_of(&file).await?;
-                // The changes in place are in its file.
-                self.edit().advance_dirty();
                 self.continue_with(&file, copy, |copy| {
                     copy.forked = Some((Arc::downgrade(&file), copy.tracker.edits.fork()));
                 });
             }
-            let mut state = self.edit();
-            state.record.maybe_stored = true;
+            let state = self.state.lock();
             let dirty = state.dirty.clone();
             dirty.filter(|dirty| !state.progress.has_published(dirty.revision))
         };
-        // A successor must know of the copy before the original is uploaded.
-        self.report().await;
         let persisted = match dirty {
             Some(dirty) => self.persist_now(dirty.file, dirty.revision).await,
             None => Ok(()),
@@ -331,7 +268,6 @@ impl Turn<'_> {
     }
 
     async fn persist_now(&self, file: Arc<File>, revision: Revision) -> Result<()> {
-        debug_assert!(self.stands_still(&file));
         let mut moves = 0;
         loop {
             self.follow_move().await?;
@@ -357,14 +293,21 @@ impl Turn<'_> {
         file: Arc<File>,
         revision: Revision,
     ) -> Result<()> {
-        let started_ns = now_ns();
-        if !self.is_changed() {
+        let is_overtaken = self
+            .state
+            .lock()
+            .dirty
+            .as_ref()
+            .is_some_and(|it| it.revision > revision && !Arc::ptr_eq(&it.file, &file));
+        if !self.is_changed() || is_overtaken {
             return self.check();
         }
         self.context.before_replacing(record.attr.ino).await?;
         let place = record.place.clone();
         let ino = if record.is_scratch() {
             self.publish_scratch(record, file, revision).await?
+        } else if let Some(hold) = self.offer(&file, revision).await? {
+            self.publish_held(record, (file, revision), hold).await?
         } else {
             // The rename of a directory may not have brought the data to which an empty file such as `_SUCCESS` belongs.
             // Other errors show when it is published.
@@ -391,8 +334,11 @@ impl Turn<'_> {
         if let Some(place) = place.filter(|_| was_claimed && record.conflict) {
             self.context.unclaim(&place).await;
         }
-        self.publish_attributes((ino, record.clone()), revision, started_ns)
+        self.publish_attributes((ino, record.clone()), revision)
             .await?;
+        self.end_dirty().await;
+        // A later copy continues this version.
+        self.report_record().await;
         self.check()
     }
 
@@ -406,7 +352,6 @@ impl Turn<'_> {
         &self,
         (ino, mut record): (Ino, DraftRecord),
         revision: Revision,
-        started_ns: i64,
     ) -> Result<()> {
         for rounds_left in (0..CATCH_UPS).rev() {
             let (missed, is_done) = {
@@ -422,9 +367,6 @@ impl Turn<'_> {
                 let is_done = missed.is_empty() || rounds_left == 0;
                 if is_done {
                     state.apply(Event::Published(revision));
-                    if let Some(dirty) = &mut state.dirty {
-                        dirty.since_ns = started_ns;
-                    }
                 }
                 (missed, is_done)
             };
@@ -465,7 +407,7 @@ impl Turn<'_> {
             self.context.worker()?.upload(content.clone(), to).await
         };
         let revision = self.state.lock().progress.latest();
-        let unanswered = self.begin_upload(&written).await;
+        let unanswered = self.begin_upload(&written);
         let mut first = upload(&written, &key, stored.clone()).await;
         if first.as_ref().is_err_and(|error| error.code == Code::Stale)
             && let Some(touched) = self.touched_version(record).await
@@ -491,15 +433,18 @@ impl Turn<'_> {
         }
         match first {
             Err(error) if error.code == Code::Stale => {
-                let dir = self.context.vfs.namespace().present_behavior(self.within());
-                let is_in_table = dir.await.is_ok_and(|dir| dir.table_prefix.is_some());
-                let beside = record.beside(is_in_table).ok_or(error)?;
+                let beside = record.beside(self.is_in_table().await).ok_or(error)?;
                 let content = upload(&written, &beside.key, None).await?;
                 self.set_conflict(record, beside);
                 Ok(content)
             }
             content => content,
         }
+    }
+
+    pub(super) async fn is_in_table(&self) -> bool {
+        let dir = self.context.vfs.namespace().present_behavior(self.within());
+        dir.await.is_ok_and(|dir| dir.table_prefix.is_some())
     }
 
     /// The version of the file that `record` continues, if `chmod` or `chown` has given it another one, as it does in a
@@ -513,18 +458,11 @@ impl Turn<'_> {
     }
 
     /// Records that the under store may soon have `file`; returns the content of an earlier upload without an answer.
-    async fn begin_upload(&self, file: &Arc<File>) -> Option<Arc<File>> {
-        let (earlier, is_dirty) = {
-            let mut state = self.edit();
-            state.record.maybe_stored = true;
-            let earlier = state.unanswered.clone();
-            state.unanswered.get_or_insert_with(|| file.clone());
-            (earlier, state.dirty.is_some() && state.has(file))
-        };
-        if is_dirty {
-            // The next process has to know, too.
-            self.report_record().await;
-        }
+    fn begin_upload(&self, file: &Arc<File>) -> Option<Arc<File>> {
+        let mut state = self.edit();
+        state.record.maybe_stored = true;
+        let earlier = state.unanswered.clone();
+        state.unanswered.get_or_insert_with(|| file.clone());
         earlier
     }
 }

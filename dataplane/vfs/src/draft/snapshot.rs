@@ -7,7 +7,6 @@ use super::{
     streaming::Streaming,
 };
 use forebay_client::DraftRecord;
-use forebay_types::ContentId;
 use std::{fs::File, sync::Arc};
 
 /// What another process needs to continue with a draft.
@@ -81,7 +80,8 @@ impl Draft {
         if let Some(dirty) = dirty {
             state.unanswered = record.maybe_stored.then(|| dirty.content.clone());
             state.dirty = Some(DirtyCopy {
-                id: ContentId::of(&dirty.content)?,
+                hold: None,
+                is_offered: record.maybe_stored,
                 file: dirty.content,
                 record,
                 revision: Progress::INHERITED,

@@ -79,6 +79,7 @@ impl Drafts {
         };
         if table.get(&id).is_some_and(is_unused) {
             let ended = table.remove(&id);
+            ended.iter().for_each(Draft::end);
             // Closing a large file takes a while.
             drop(table);
             drop(ended);

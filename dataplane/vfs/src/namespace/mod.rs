@@ -493,20 +493,6 @@ impl Namespace {
         })
     }
 
-    /// The dirty files of all nodes below a path.
-    pub async fn dirty(&self, request: v1::DirtyRequest) -> Result<Option<v1::DirtyFiles>> {
-        let master = &self.view.master;
-        let ask = || {
-            let (mut client, request) = (master.write_back(), request.clone());
-            async move { client.dirty(request).await }
-        };
-        Ok(master
-            .retrying("dirty files", ask)
-            .await?
-            .into_inner()
-            .dirty)
-    }
-
     /// All quotas of a mount. To count their usage takes as long as a walk over the metadata.
     pub async fn quotas(&self, request: v1::QuotasRequest) -> Result<v1::QuotasResponse> {
         let master = &self.view.master;

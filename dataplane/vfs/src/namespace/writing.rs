@@ -65,12 +65,52 @@ impl Namespace {
         self.view.fetch_key("open for writing", request).await
     }
 
+    /// A file with the key of its name, which is not where its bytes are while the outbox has it.
+    pub(crate) async fn file_at_its_key(&self, ino: Ino) -> Result<FileRef> {
+        let request = v1::OpenFileRequest {
+            ino: ino.0,
+            write: true,
+            open: true,
+            ..v1::OpenFileRequest::default()
+        };
+        self.view.fetch_key("find a key", request).await
+    }
+
     /// Waits until the under store has followed the renames of a directory, and of those above and below it.
     pub async fn await_renames(&self, dir: Ino) -> Result<()> {
+        self.await_store(dir, None).await
+    }
+
+    /// Waits until the under store has what the tree has below a directory, or under one of its names. `Unavailable`: a
+    /// request has failed for a reason that may pass.
+    pub async fn flush(&self, dir: Ino, name: Option<&Name>) -> Result<()> {
         let master = &self.view.master;
         let ask = || {
             let calls = master.calls();
-            async move { calls.renames(v1::RenamesRequest { ino: dir.0 }).await }
+            async move { calls.catch_up(v1::CatchUpRequest::default()).await }
+        };
+        let flush = v1::Flush {
+            index: master.retrying("flush", ask).await?.applied,
+            name: name.cloned().map(Name::into_bytes).unwrap_or_default(),
+        };
+        self.await_store(dir, Some(flush))
+            .await
+            .map_err(|error| match error.code {
+                Code::Unconfirmed => Error::new(Code::Unavailable, error.message),
+                _ => error,
+            })
+    }
+
+    async fn await_store(&self, dir: Ino, flush: Option<v1::Flush>) -> Result<()> {
+        let master = &self.view.master;
+        let ask = || {
+            let calls = master.calls();
+            let flush = flush.clone();
+            async move {
+                calls
+                    .renames(v1::RenamesRequest { ino: dir.0, flush })
+                    .await
+            }
         };
         after_renames(|| master.retrying("renames", ask)).await
     }
@@ -138,42 +178,13 @@ impl Namespace {
         Ok(attr)
     }
 
-    /// An index that the journal has reached.
-    pub(crate) fn index(&self) -> u64 {
-        self.view.progress.reported()
-    }
-
-    /// Whether another volume than `holder` may have unpublished files in a directory.
+    /// Whether another volume than `holder` writes in a directory, or has done so just now.
     pub(crate) fn has_other_writers(&self, dir: Ino, holder: u64) -> bool {
         self.view.leased.has_other(dir, holder)
     }
 
-    /// Has those publish a file. Returns whether the name is worth another lookup.
-    pub(crate) async fn await_file(&self, dir: Ino, name: &Name, holder: u64) -> bool {
-        let master = &self.view.master;
-        let ask = || {
-            let (mut metadata, name) = (master.metadata(), name.clone().into_bytes());
-            async move {
-                metadata
-                    .await_file(v1::AwaitFileRequest {
-                        holder,
-                        dir: dir.0,
-                        name,
-                    })
-                    .await
-            }
-        };
-        let answer = after_renames(|| master.retrying("lookup", ask));
-        let exists = tokio::select! {
-            biased;
-            () = self.view.reachability.lost() => false,
-            answer = answer => answer.is_ok_and(|answer| answer.get_ref().exists),
-        };
-        if exists {
-            self.view
-                .cache
-                .invalidate(&[MetadataChange::Entry(dir, name.clone())]);
-        }
-        exists
+    /// An index that the journal has reached.
+    pub(crate) fn index(&self) -> u64 {
+        self.view.progress.reported()
     }
 }

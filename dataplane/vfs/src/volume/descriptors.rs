@@ -22,7 +22,7 @@ impl Volume {
         if !is_lower_half_used() {
             return Ok(());
         }
-        Box::pin(self.queue.flush()).await;
+        Box::pin(self.publish_closed(None)).await;
         if is_lower_half_used() {
             let text =
                 "too many files are open for writing: close some, or raise 'ulimit -n' of Forebay";

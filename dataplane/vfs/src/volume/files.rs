@@ -243,6 +243,7 @@ impl Volume {
     /// [`Writer::commit`] saves it, whatever the mode of the mount.
     pub async fn put(&self, (dir, name): Place, access: Access) -> Result<Writer> {
         let namespace = self.namespace();
+        namespace.flush(dir, Some(&name)).await?;
         let file = match namespace.lookup(dir, &name).await?.value {
             Some(found) => match self.locate(found.ino).await {
                 // It was deleted in the under store.

@@ -8,7 +8,6 @@ use siphasher::sip::SipHasher13;
 use std::{
     collections::{BTreeMap, BTreeSet},
     hash::{BuildHasher as _, RandomState},
-    sync::atomic::AtomicBool,
     time::Duration,
 };
 use tokio::{
@@ -22,8 +21,6 @@ const LINGER: Duration = Duration::from_secs(1);
 
 pub(super) struct Holder {
     pub(super) id: u64,
-    /// It answers recalls, as writable mounts do.
-    pub(super) is_running: AtomicBool,
     /// It has asked for a lease.
     pub(super) asked: Notify,
     /// The drafts that a rename of this volume keeps from being uploaded.
@@ -58,7 +55,6 @@ impl Holder {
         );
         Holder {
             id: id.max(1),
-            is_running: AtomicBool::new(false),
             asked: Notify::new(),
             parked: Mutex::default(),
             // Above all serials of a predecessor.

@@ -1,13 +1,14 @@
 //! Saves live files while programs keep them open (decision 67).
 
-use super::{recalls::UPLOADS, shared::Volume};
+use super::{
+    publishing::{OPEN_REST, PARALLEL},
+    shared::Volume,
+};
 use futures::{StreamExt as _, stream};
 use std::{collections::HashMap, time::Duration};
 use tokio::time::{Instant, sleep};
 
 const TICK: Duration = Duration::from_secs(1);
-/// As long as the worker's queue lets a live file wait.
-const REST: Duration = Duration::from_secs(15);
 
 impl Volume {
     /// Makes them dirty. Those that the worker does not take are committed from here. Never ends.
@@ -22,11 +23,11 @@ impl Volume {
                 async move {
                     match since {
                         None => self.make_dirty(&draft).await,
-                        Some(since) if since.elapsed() < REST => {}
+                        Some(since) if since.elapsed() < OPEN_REST => {}
                         Some(_) => {
                             let committed = async {
                                 draft.check_locks()?;
-                                self.queue.commit_now(&draft).await
+                                self.commit_now(&draft).await
                             };
                             if let Err(error) = committed.await {
                                 tracing::warn!(%error, "cannot upload a live file");
@@ -39,7 +40,7 @@ impl Volume {
                         .then(|| (draft.id, since.unwrap_or_else(Instant::now)))
                 }
             });
-            let left: Vec<_> = saves.buffer_unordered(UPLOADS).boxed().collect().await;
+            let left: Vec<_> = saves.buffer_unordered(PARALLEL).boxed().collect().await;
             refused = left.into_iter().flatten().collect();
         }
     }

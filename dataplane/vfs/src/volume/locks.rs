@@ -189,7 +189,7 @@ impl Volume {
     async fn commit_around(&self, draft: &Arc<Draft>, related: &[DraftId]) -> Result<()> {
         for other in self.around(draft).iter().chain([draft]) {
             let committed = if other.id == draft.id || related.contains(&other.id) {
-                self.queue.commit_now(other).await
+                self.commit_now(other).await
             } else if other.is_dirty() {
                 other.change(Changing::persist_dirty).await
             } else {

@@ -6,7 +6,7 @@
 //! ```text
 //!                  write               sync, with write=back
 //!    Published ───────────> Written ───────────────────────> Dirty
-//!        ^                   │   │ sync fails                  │ its turn in the worker's queue
+//!        ^                   │   │ sync fails                  │ close, or after 15 s
 //!        │     sync, commit  │   └──> Refused ──> unsent       │
 //!        │                   v            at the last close    │
 //!        └────────────── Uploaded <────────────────────────────┘
@@ -14,7 +14,7 @@
 //! ```
 //!
 //! A write leads from any state back to `Written`. Apart from that, the local file has an owner: nobody while the draft is
-//! *unfetched*, the draft, or the cache once it is *frozen*. Only the draft's own file is changed; otherwise it is copied
+//! *unfetched*, the draft, or the worker once it is *frozen*. Only the draft's own file is changed; otherwise it is copied
 //! first. `draft/progress.rs` has both sets of transitions.
 //!
 //! A third state is the *tie* of a draft to its name: new, current, superseded, conflict copy or unlinked. A table in the same
@@ -28,12 +28,11 @@
 //!    Otherwise the file gets a name beside that.
 //! 2. The masters publish it as a new inode. If a deletion has hit the upload, they have it repeated.
 //! 3. The cache adopts the local file, if the last writer has closed it.
-//! 4. The worker deletes the dirty copy and its replicas.
 //!
-//! The first three steps are those of every [`Writer`], also of one that stores a whole file or object without a draft.
+//! These are the steps of every [`Writer`], also of one that stores a whole file or object without a draft.
 //!
-//! The worker's queue decides when a dirty file is committed, retries it, and puts markers after their data. A volume only
-//! asks which of its files are due ([`Volume::run`]).
+//! In scratch, and with `write=back`, the worker holds the file instead of uploading it. The masters publish it on condition
+//! that its name still has the version from which the draft started. Their outbox sees to the upload.
 //!
 //! # Changes
 //!
@@ -49,18 +48,18 @@
 //! | the kernel's locks of directories, and its one lock of renames between them | a call of a program is under way |
 //! | the opening of an id | a writer opens the file, or saves it at its end |
 //! | a request for a write lease | a draft is on its way into the directory |
-//! | `turn` of an empty draft | the worker holds its upload back until the data beside and below it is uploaded |
-//! | `turn` of any other draft | it is committed or copied, or its name changes |
+//! | `turn` of a draft | it is committed or copied, or its name changes |
 //! | `changing` of its content | shared by writes, exclusive while the content must stand still |
 //! | `reporting` | the worker learns of the dirty copy |
 //! | the leader's locks of keys, and its fence | it changes the store and the tree |
+//! | the rows of the outbox, which wait only for each other and for the store | the store lacks a change |
 //! | the table of drafts, then the state of one, then its room or its users | fields are read or set |
 //!
-//! Any draft can become empty, so turns have no fixed order. `in_turns` therefore takes several at once, or none.
+//! Turns have no fixed order, so `in_turns` takes several at once, or none.
 //!
-//! A *recall* goes against this order. A lookup, or a change of a directory, waits at the leader until other volumes have
-//! committed their files there. Their answer needs requests for leases and turns, but no lock of a kernel. The leader ends
-//! each recall after five seconds, which frees the turns that it kept, and the caller asks again.
+//! A *recall* goes against this order. A change of a directory waits at the leader until other volumes have stopped
+//! publishing there. Their answer needs requests for leases and turns, but no lock of a kernel. The leader ends each recall
+//! after five seconds, which frees the turns that it kept, and the caller asks again. It does the same with a wait for rows.
 //!
 //! `tests/writing` runs two volumes under these locks, and requires that every call returns.
 //!
@@ -71,7 +70,6 @@
 //! down. Without a successor, the worker commits the dirty files, and other drafts are lost; nobody was promised more.
 
 mod attributes;
-mod commits;
 mod descriptors;
 mod files;
 mod holder;
@@ -79,7 +77,7 @@ mod live;
 mod locks;
 mod names;
 pub mod objects;
-mod queue;
+mod publishing;
 mod quota;
 mod reader;
 mod recalls;

@@ -1,6 +1,6 @@
 //! Looks up, lists, creates and removes names.
 
-use super::{attributes::Target, recalls::UPLOADS, shared::Volume};
+use super::{attributes::Target, shared::Volume};
 use crate::{
     draft::{Answerer, Changing, Draft, DraftId, Durability, Place, Turn, in_turns, now_ns},
     namespace::{Leased, Listing},
@@ -11,11 +11,8 @@ use forebay_proto::v1::Seen;
 use forebay_types::{
     Access, Attr, Code, FileKind, Ino, MountId, Name, Op, SCRATCH_PREFIX, strict::Walker,
 };
-use futures::{StreamExt as _, TryFutureExt as _, stream};
-use std::{
-    sync::{Arc, atomic::Ordering::Relaxed},
-    time::Duration,
-};
+use futures::TryFutureExt as _;
+use std::{sync::Arc, time::Duration};
 
 /// What a name leads to.
 #[derive(Clone, Copy, Debug)]
@@ -91,14 +88,11 @@ impl Volume {
             return Ok(written(draft));
         }
         // First, because a lease ends when its files are published.
-        let (namespace, holder) = (self.namespace(), self.holder.id);
-        let is_shared =
-            self.holder.is_running.load(Relaxed) && namespace.has_other_writers(dir, holder);
+        let is_shared = self.namespace().has_other_writers(dir, self.holder.id);
         let mut found = published.await?;
-        if is_shared
-            && found.value.is_none()
-            && Box::pin(namespace.await_file(dir, name, holder)).await
-        {
+        if is_shared && found.value.is_none() && self.context.locks.is_some() {
+            // The message about a file that another node has just closed may be under way.
+            Box::pin(self.catch_up()).await;
             found = self.vfs().lookup(dir, name).await?;
         }
         let linked = || {
@@ -115,6 +109,15 @@ impl Volume {
         });
         let valid = found.valid;
         Ok(Leased { value, valid })
+    }
+
+    /// Without masters, the last known answers serve.
+    async fn catch_up(&self) {
+        tokio::select! {
+            biased;
+            () = self.namespace().cut_off() => {}
+            _ = self.namespace().catch_up() => {}
+        }
     }
 
     /// A directory, with the files that the masters do not know yet. `number` gives those their inode numbers.
@@ -275,28 +278,6 @@ impl Volume {
         }
     }
 
-    /// Commits the files that were synced and closed, before the store loses another: that may be the previous checkpoint.
-    async fn await_synced(&self, removed: &Named) {
-        let mut synced = self.drafts.written();
-        let is_removed = |draft: &Draft| removed.draft.as_ref().is_some_and(|it| it.id == draft.id);
-        synced.retain(|draft| {
-            draft.is_synced_and_closed() && !is_removed(draft) && !draft.is_stuck.load(Relaxed)
-        });
-        let mut commits = stream::iter(synced)
-            .map(|draft| self.commit_dirty(vec![draft]))
-            .buffer_unordered(UPLOADS)
-            .boxed();
-        while let Some(committed) = commits.next().await {
-            if let Err(error) = committed {
-                tracing::warn!(%error, "a file is removed although one that was synced before cannot be uploaded: see 'forebay fs problems'");
-                // The others would fail as slowly.
-                if error.code.is_transient() {
-                    return;
-                }
-            }
-        }
-    }
-
     /// Removes a file. Those who have it open keep it. `seen`: what the caller has read under the name.
     pub async fn remove(&self, (parent, name): Place, seen: Option<Seen>) -> Result<()> {
         self.context.check_locks(parent)?;
@@ -311,7 +292,7 @@ impl Volume {
                 .await;
         }
         if file.attr.is_some() {
-            self.await_synced(&file).await;
+            self.publish_closed(file.draft.as_deref()).await;
         }
         self.retain(&file).await?;
         let removed = match &file.draft {
@@ -340,13 +321,10 @@ impl Volume {
         remove: Op,
         seen: Option<Seen>,
     ) -> Result<()> {
-        if draft.is_dirty() {
-            self.vfs().outlast(dir, || draft.retract()).await?;
-        }
         let record = draft.record();
         let is_known = draft.rules().moves == Answerer::Masters;
         let mut removed = Ok(());
-        if is_known || (record.is_scratch() && record.maybe_stored) {
+        if is_known || (record.is_scratch() && record.maybe_stored) || draft.may_be_published() {
             removed = self
                 .apply_sparing(&[dir], remove, seen, None)
                 .await
@@ -436,9 +414,9 @@ impl Volume {
             Target::Draft(id) => Some(self.draft(id)?),
             Target::Inode(_) => None,
         };
-        self.prepare_commit(parent).await?;
+        self.publish_closed(None).await;
         if let Some(draft) = draft {
-            self.queue.commit_now(&draft).await?;
+            self.commit_now(&draft).await?;
             attr.ino = draft.ino();
         }
         self.apply_in(

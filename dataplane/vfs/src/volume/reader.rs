@@ -66,9 +66,8 @@ impl Volume {
 
     /// Leaves an open draft with the worker, if its mount allows that.
     pub(super) async fn make_dirty(&self, draft: &Arc<Draft>) {
-        if draft.check_locks().is_ok() && draft.change(|it| it.make_dirty(Durability::Crash)).await
-        {
-            self.queue.grown.notify_one();
+        if draft.check_locks().is_ok() {
+            draft.change(|it| it.make_dirty(Durability::Crash)).await;
         }
     }
 
@@ -87,11 +86,7 @@ impl Volume {
             let saved = self.try_save(it, durability).await;
             saved.inspect_err(|error| it.refuse(&error.message))
         });
-        let saved = save.await;
-        if draft.is_dirty() {
-            self.queue.grown.notify_one();
-        }
-        saved
+        save.await
     }
 
     async fn try_save(&self, draft: Changing<'_>, durability: Durability) -> Result<()> {
@@ -99,14 +94,17 @@ impl Volume {
             draft.check_locks()?;
         }
         if draft.save_dirty(durability).await {
-            if draft.rules().save == Save::AtOnce && draft.is_dirty() {
-                // It is safe, and the queue repeats what fails.
-                let _ = self.queue.commit(&draft).await;
+            if durability == Durability::Crash || draft.rules().save == Save::AtOnce {
+                self.publish_closed(Some(&draft)).await;
+                // It is safe, so what fails is repeated later.
+                self.try_publish(&draft).await;
             }
             return draft.check();
         }
-        self.queue.commit_now(&draft).await?;
-        if durability == Durability::PowerCut && draft.is_scratch() && draft.place().is_some() {
+        self.commit_now(&draft).await?;
+        draft.await_store().await?;
+        let is_on_worker = draft.is_scratch() || draft.may_be_held();
+        if durability == Durability::PowerCut && is_on_worker && draft.place().is_some() {
             draft.sync_published().await?;
         }
         Ok(())

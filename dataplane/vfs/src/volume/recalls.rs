@@ -4,18 +4,17 @@ use super::{holder::Asking, shared::Volume};
 use crate::draft::{Draft, in_turns};
 use forebay_client::{Result, call::after_renames};
 use forebay_proto::v1::{HoldRequest, Recall, RecallState};
-use forebay_types::{Code, FileRef, Ino, Name};
-use futures::{FutureExt as _, StreamExt as _, stream};
+use forebay_types::{FileRef, Ino, Name};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::Arc,
     time::Duration,
 };
 use tokio::{sync::mpsc, time::sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// Files that are committed ahead of their queue at the same time.
-pub(super) const UPLOADS: usize = 16;
+/// Answers to recalls that wait to be reported.
+const ANSWERS: usize = 16;
 /// The pause after a report has failed.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -44,8 +43,7 @@ impl Volume {
 
     /// Never ends.
     pub(super) async fn hold_leases(&self) {
-        self.holder.is_running.store(true, Relaxed);
-        let (answers, mut answered) = mpsc::channel::<RecallState>(UPLOADS);
+        let (answers, mut answered) = mpsc::channel::<RecallState>(ANSWERS);
         let (master, mut recalls) = (
             self.namespace().master(),
             BTreeMap::<u64, (RecallState, DropGuard)>::new(),
@@ -63,7 +61,7 @@ impl Volume {
                     holder: self.holder.id,
                     serial,
                     dirs: dirs.into_iter().map(|dir| dir.0).collect(),
-                    recalls: recalls.values().map(|(state, _)| state.clone()).collect(),
+                    recalls: recalls.values().map(|(state, _)| *state).collect(),
                 };
                 let mut metadata = master.metadata();
                 async move { metadata.hold(report).await }
@@ -123,30 +121,23 @@ impl Volume {
         answers: mpsc::Sender<RecallState>,
         ended: CancellationToken,
     ) {
-        let (dirs, name): (BTreeSet<_>, _) = (
-            recall.dirs.into_iter().map(Ino).collect(),
-            Name::new(recall.name).ok(),
-        );
-        if name.is_none() {
-            self.holder.await_requests().await;
-        }
-        let meant = self.leased_drafts().into_iter().filter(|(dir, draft)| {
-            dirs.contains(dir) && name.as_ref().is_none_or(|name| draft.is_at(*dir, name))
-        });
+        let dirs: BTreeSet<_> = recall.dirs.into_iter().map(Ino).collect();
+        self.holder.await_requests().await;
+        let meant = self
+            .leased_drafts()
+            .into_iter()
+            .filter(|(dir, _)| dirs.contains(dir));
         let mut drafts: Vec<_> = meant.map(|(_, draft)| draft).collect();
-        let mut answer = RecallState {
+        let answer = RecallState {
             id: recall.id,
             is_answered: true,
-            is_writing: drafts.iter().any(|draft| draft.writers() > 0),
-            error: String::new(),
+            is_writing: drafts
+                .iter()
+                .any(|draft| draft.writers() > 0 || draft.is_dirty()),
         };
-        drafts.retain(|draft| !self.holder.parked.lock().contains(&draft.id));
-        if let Err(error) = self.commit_dirty(drafts.clone()).await {
-            answer.error = error.to_string();
-        }
-        if name.is_some() || !answer.error.is_empty() || ended.is_cancelled() {
-            drafts.clear();
-        }
+        drafts.retain(|draft| {
+            !self.holder.parked.lock().contains(&draft.id) && !ended.is_cancelled()
+        });
         let stand_still = in_turns(drafts.iter().collect(), |turns| async move {
             // The volume may have ended.
             let _ = answers.send(answer).await;
@@ -154,27 +145,6 @@ impl Volume {
             self.follow_moves(&turns).await;
         });
         stand_still.await;
-    }
-
-    /// Commits what is dirty of these drafts. After a failure, no further one is started.
-    pub(super) async fn commit_dirty(&self, mut drafts: Vec<Arc<Draft>>) -> Result<()> {
-        drafts.retain(|draft| draft.is_dirty());
-        // Markers wait for their data.
-        drafts.sort_by_cached_key(|draft| draft.attr().size == 0);
-        let commit = |draft| {
-            let queue = self.queue.clone();
-            tokio::spawn(async move { queue.commit(&draft).await }.boxed())
-        };
-        let mut commits = stream::iter(drafts)
-            .map(commit)
-            .buffer_unordered(UPLOADS)
-            .boxed();
-        while let Some(committed) = commits.next().await {
-            committed.map_err(|_| {
-                forebay_client::Error::new(Code::Unavailable, "this process is stopping")
-            })??;
-        }
-        Ok(())
     }
 
     /// Follows the renames that a leader has made without knowing of the leases.

@@ -18,7 +18,6 @@ impl Volume {
     pub fn resume(&self, id: DraftId, snapshot: Snapshot, writers: u64) -> io::Result<Vec<Writer>> {
         self.drafts
             .insert(Draft::resume(&self.context, id, snapshot)?, None);
-        self.queue.grown.notify_one();
         self.holder.asked.notify_one();
         let joined = (0..writers).filter_map(|_| self.drafts.join(id, Role::Writer));
         Ok(joined.map(|draft| Writer::local(self, draft)).collect())
@@ -65,7 +64,6 @@ impl Volume {
                 self.drafts.insert(draft, None);
             }
         }
-        self.queue.grown.notify_one();
         self.holder.asked.notify_one();
         Ok(count)
     }
@@ -121,11 +119,11 @@ impl Volume {
         join_all(saves).await;
     }
 
-    /// The files that the under stores lack, and that have been dirty since `before_ns` or longer.
+    /// The files that the masters lack, and that have been dirty since `before_ns` or longer.
     pub fn dirty(&self, before_ns: i64) -> Option<DirtyFiles> {
         DirtyFiles::total(self.drafts.all().into_iter().filter_map(|draft| {
-            let (_, oldest_ns) = draft.dirty_copy()?;
-            (oldest_ns <= before_ns && !draft.is_uploaded()).then(|| DirtyFiles {
+            let oldest_ns = draft.dirty_since_ns()?;
+            (oldest_ns <= before_ns).then(|| DirtyFiles {
                 files: 1,
                 bytes: draft.attr().size,
                 oldest_ns,

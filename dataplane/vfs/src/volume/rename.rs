@@ -2,18 +2,15 @@
 
 use super::{
     names::{Named, drop_name},
-    recalls::UPLOADS,
+    publishing::PARALLEL,
     shared::Volume,
 };
-use crate::draft::{Answerer, Draft, DraftId, Place, Turn, Turns, in_turns, now_ns};
+use crate::draft::{DraftId, Place, Turn, Turns, in_turns};
 use forebay_client::Result;
 use forebay_proto::v1::Seen;
 use forebay_types::{Attr, FileKind, Ino, Op};
 use futures::{StreamExt as _, TryStreamExt as _, future::OptionFuture, stream};
-use std::{
-    slice,
-    sync::{Arc, atomic::Ordering},
-};
+use std::{slice, sync::atomic::Ordering};
 
 /// Gives a draft the name that the masters have given its file. They return no attributes in a scratch mount.
 async fn arrive(draft: &Turn<'_>, to: &Place, renamed: Option<Attr>) -> Result<()> {
@@ -77,9 +74,7 @@ impl Volume {
             return self.rename_directory(&dirs, rename, dir.ino).await;
         }
         self.retain(&replaced).await?;
-        let has_written = || !self.drafts.written().is_empty();
-        // Only the store can say whether another writer has taken the name of a commit.
-        let is_commit = no_replace && has_written() && self.prepare_commit(to.0).await?;
+        self.publish_closed(None).await;
         let changes_directory = from.0 != to.0
             && moved
                 .draft
@@ -89,30 +84,8 @@ impl Volume {
             .await
             .transpose()?;
         if let Some(draft) = &moved.draft {
-            if !is_commit && !draft.is_dirty() && draft.rules().moves == Answerer::Draft {
-                self.make_dirty(draft).await;
-            }
-            let is_local = async || {
-                Result::Ok(
-                    !is_commit
-                        && self
-                            .rename_dirty(draft, to, no_replace, seen, &replaced)
-                            .await?,
-                )
-            };
-            // The under store can rename only what it has. Its refusal settles an upload that had no answer.
-            let is_local = is_local().await?
-                || match self.queue.commit_now(draft).await {
-                    Ok(()) => false,
-                    Err(_) if is_local().await? => true,
-                    Err(error) => return Err(error),
-                };
-            if is_local {
-                for dir in dirs {
-                    self.context.times.touch(dir, now_ns());
-                }
-                return Ok(());
-            }
+            // The masters can rename only what they have.
+            self.commit_now(draft).await?;
         }
         let old = replaced.draft.as_ref();
         let new = moved.draft.as_ref();
@@ -163,31 +136,6 @@ impl Volume {
         }
     }
 
-    /// Renames a dirty file without the masters, if that is possible.
-    async fn rename_dirty(
-        &self,
-        draft: &Arc<Draft>,
-        to: &Place,
-        no_replace: bool,
-        seen: Option<Seen>,
-        replaced: &Named,
-    ) -> Result<bool> {
-        if !draft.is_dirty() {
-            return Ok(false);
-        }
-        let replaced = replaced.draft.as_ref();
-        let rename = in_turns(
-            replaced.into_iter().chain([draft]).collect(),
-            |turns| async move {
-                let draft = turns.of(Some(draft)).expect("it is one of them");
-                draft
-                    .rename_dirty(to, no_replace, seen, turns.of(replaced))
-                    .await
-            },
-        );
-        rename.await
-    }
-
     /// Drafts below the directory continue under their new keys.
     async fn rename_directory(&self, dirs: &[Ino], rename: Op, dir: Ino) -> Result<()> {
         self.gather_strays(dir, None).await?;
@@ -205,8 +153,8 @@ impl Volume {
         let below = all_below();
         // The under store can rename only what it has.
         let committed = stream::iter(below.clone())
-            .map(|draft| async move { self.queue.commit_now(&draft).await })
-            .buffer_unordered(UPLOADS);
+            .map(|draft| async move { self.commit_now(&draft).await })
+            .buffer_unordered(PARALLEL);
         committed.try_collect::<()>().await?;
         let parked = below.iter().map(|draft| draft.id).collect();
         let rename = in_turns(below.iter().collect(), |turns| async move {

@@ -1,8 +1,8 @@
 //! What the parts of a volume share.
 
-use super::{holder::Holder, queue::Queue, quota::Quotas};
+use super::{holder::Holder, quota::Quotas};
 use crate::{
-    draft::{Batches, Context, DirectoryTimes, DraftId, Drafts, Held, Observer},
+    draft::{Context, DirectoryTimes, DraftId, Drafts, Held, Observer, RecentContents},
     namespace::Namespace,
     vfs::Vfs,
 };
@@ -25,7 +25,6 @@ pub struct Volume {
     /// Held while a writer opens a file, or saves it at its end.
     pub(super) openings: Arc<Locks<DraftId>>,
     pub(super) quotas: Quotas,
-    pub(super) queue: Arc<Queue>,
     pub(super) holder: Arc<Holder>,
     /// Counts the starts and ends of renames of directories, which change keys.
     pub(super) moves: Arc<AtomicU64>,
@@ -52,12 +51,11 @@ impl Volume {
             locks: locks.map(Held::new),
             drafts: Arc::downgrade(&drafts),
             names: drafts.names.clone(),
-            batches: Batches::default(),
+            recent: RecentContents::default(),
             times: DirectoryTimes::default(),
             runtime: Handle::current(),
         });
         Volume {
-            queue: Arc::new(Queue::new(context.clone(), drafts.clone())),
             context,
             drafts,
             openings: Arc::default(),
@@ -87,13 +85,8 @@ impl Volume {
         self.vfs().namespace()
     }
 
-    /// Commits dirty files whenever the worker says that it is their turn, or another node needs them. Never ends.
+    /// Publishes files that stay open, and holds the write leases. Never ends.
     pub async fn run(&self) {
-        tokio::join!(self.queue.run(), self.hold_leases(), self.save_live());
-    }
-
-    /// Commits all dirty files, also open ones, and tries each once. [`Volume::run`] must have ended.
-    pub async fn flush(&self) {
-        self.queue.flush().await;
+        tokio::join!(self.publish_in_time(), self.hold_leases(), self.save_live());
     }
 }

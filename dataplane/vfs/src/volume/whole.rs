@@ -2,7 +2,7 @@
 //! store whatever the mode of the mount.
 
 use super::{objects::Key, remote::Remote, shared::Volume};
-use crate::draft::{Spool, Steps, now_ns, publication};
+use crate::draft::{Spool, Steps, now_ns};
 use forebay_client::{DraftRecord, Error, Result, Upload, session::Author};
 use forebay_proto::v1::KeyEntry;
 use forebay_types::{Code, FileId, Ino, object::Receipt};
@@ -109,7 +109,7 @@ impl Steps for Whole {
             Way::Name(record, _) => {
                 let (attr, now) = (&mut record.attr, now_ns());
                 (attr.mtime_ns, attr.ctime_ns, attr.atime_ns) = (now, now, now);
-                let publish = publication(record, stored.content, record.stored.clone())?;
+                let publish = record.publication(stored.content, record.stored.clone())?;
                 self.volume
                     .namespace()
                     .apply_as(
@@ -131,7 +131,7 @@ impl Steps for Whole {
                 if entry.ino != 0 && entry.size > 0 {
                     self.volume
                         .context
-                        .adopt(spool.file.clone(), Ino(entry.ino), None)
+                        .adopt(spool.file.clone(), Ino(entry.ino))
                         .await;
                 }
                 Ok(Some(entry))

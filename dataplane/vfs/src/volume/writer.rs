@@ -174,7 +174,7 @@ impl Writer {
         }
     }
 
-    /// Publishes what was written, whatever the mode of the mount: the under store has it, and other nodes see it.
+    /// Publishes what was written, so that other nodes see it. A whole file or object is in the under store then.
     pub async fn commit(&self) -> Result<()> {
         self.publish().await.map(drop)
     }
@@ -194,7 +194,9 @@ impl Writer {
             }
         };
         draft.check_locks()?;
-        self.volume.queue.commit_now(draft).await.map(|()| None)
+        self.volume.commit_now(draft).await?;
+        draft.change(Changing::await_store).await?;
+        Ok(None)
     }
 
     /// Says whether all that this writer will write is synced. If so, its [`Writer::close`] leaves later changes to their writers.

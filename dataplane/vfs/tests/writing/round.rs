@@ -77,7 +77,9 @@ async fn check(run: &Run) -> Vec<String> {
         return hanging;
     }
     let drains = run.cluster.nodes.iter().map(Node::drain);
-    if timeout(LIMIT, join_all(drains)).await.is_err() {
+    let flush = run.cluster.nodes[1].run(async |kernel| kernel.volume.flush(Ino::ROOT).await);
+    let rest = async { tokio::join!(join_all(drains), flush) };
+    if timeout(LIMIT, rest).await.is_err() {
         return vec!["files stay dirty".to_owned()];
     }
     let at_rest = join_all(programs.map(|it| run.files_at_rest(top_of(it)))).await;

@@ -4,13 +4,11 @@ use crate::engine::Engine;
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_client::{
-    Changes, DraftRecord, Due, Ensured, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile,
+    Changes, DraftRecord, Ensured, Hold, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile,
     LocalWorker, Reservation, Result, StreamEvent, Upload,
 };
 use forebay_proto::v1::{LocalPut, LocalPutAhead};
-use forebay_types::{
-    ContentId, FileId, FileRef, Fingerprint, MountId, Tag, WorkerId, object::Receipt,
-};
+use forebay_types::{FileId, FileRef, Fingerprint, MountId, Tag, WorkerId, object::Receipt};
 use parking_lot::Mutex;
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
 use tokio::sync::mpsc;
@@ -101,12 +99,16 @@ impl LocalWorker for LocalSession {
         self.engine.uploads.put(content, to).await
     }
 
-    async fn retract(&self, content: Arc<File>, from: Upload) -> Result<()> {
-        self.engine.uploads.retract(content, &from).await
+    async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<Option<Hold>> {
+        self.engine.dirty.keep_draft(content, keep).await
     }
 
-    async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
-        self.engine.dirty.keep_draft(content, keep).await
+    async fn reclaim_draft(&self, content: Arc<File>) -> Result<bool> {
+        self.engine.dirty.reclaim(content).await
+    }
+
+    async fn sync_draft(&self, content: Arc<File>) -> Result<bool> {
+        self.engine.dirty.sync(content).await
     }
 
     async fn send_ahead(&self, content: Arc<File>, mount: MountId, changes: Changes) -> bool {
@@ -123,10 +125,6 @@ impl LocalWorker for LocalSession {
 
     async fn forget_draft(&self, content: Arc<File>) -> Result<()> {
         self.engine.dirty.forget_draft(content).await
-    }
-
-    async fn due(&self, ask: Due) -> Result<Vec<ContentId>> {
-        Ok(self.engine.dirty.due(&ask))
     }
 
     async fn check_successor(&self, lost: MountId, present: MountId) -> Result<()> {
@@ -149,19 +147,8 @@ impl LocalWorker for LocalSession {
         self.engine.drafts.reserve(content, wanted).await
     }
 
-    async fn adopt(
-        &self,
-        content: Arc<File>,
-        file: &FileRef,
-        changes: Option<Changes>,
-    ) -> Result<()> {
-        let known = self
-            .engine
-            .dirty
-            .holders
-            .checksums(changes, file.size())
-            .await;
-        self.engine.drafts.adopt(content, file, known).await
+    async fn adopt(&self, content: Arc<File>, file: &FileRef) -> Result<()> {
+        self.engine.drafts.adopt(content, file, Vec::new()).await
     }
 
     async fn rescue(

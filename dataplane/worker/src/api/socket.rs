@@ -5,8 +5,8 @@ use super::local::LocalSession;
 use crate::engine::{Engine, is_single_page};
 use anyhow::Context as _;
 use forebay_client::{
-    DraftRecord, Due, Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker,
-    Reservation, Result, StreamEvent,
+    Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker, Reservation, Result,
+    StreamEvent,
     seqpacket::{Listener, MAX_PACKET, Socket},
 };
 use forebay_proto::v1::{
@@ -129,9 +129,7 @@ impl Connection {
 
     /// Handles a request, which may have passed the descriptor of content. `None`: it has no response.
     async fn answer(&self, request: LocalRequest, passed: Option<OwnedFd>) -> Option<Answer> {
-        if !matches!(request.call, Some(Call::Due(_))) {
-            self.session.engine.metrics.socket_calls.inc();
-        }
+        self.session.engine.metrics.socket_calls.inc();
         let id = request.id;
         let outcome = match request.call {
             Some(Call::Release(lease)) => {
@@ -191,8 +189,9 @@ impl Connection {
             Some(Call::Stream(stream)) => self.stream(stream, passed).await,
             Some(Call::Upload(upload)) => self.upload(upload, passed).await,
             Some(Call::Put(to)) => self.put(to, passed).await,
-            Some(Call::Retract(from)) => self.retract(from, passed).await,
-            Some(Call::Keep(keep)) => self.keep(keep, passed).await,
+            Some(Call::Reclaim(_)) => self.reclaim(passed).await,
+            Some(Call::Sync(_)) => self.sync(passed).await,
+            Some(Call::Hold(keep)) => self.keep(keep, passed).await,
             Some(Call::SendAhead(ahead)) => self.send_ahead(ahead, passed).await,
             Some(Call::EndSeries(series)) => {
                 self.session.end_series(series);
@@ -200,12 +199,11 @@ impl Connection {
             }
             Some(Call::PutAhead(progress)) => content(passed)
                 .map(|content| accepted(self.session.engine.uploads.put_ahead(content, progress))),
-            Some(Call::Due(ask)) => Ok(self.due(&ask.into())),
             Some(Call::Successor(mounts)) => self.check_successor(mounts).await,
             Some(Call::Forget(_)) => self.forget(passed).await,
             Some(Call::MakeRoom(bytes)) => self.make_room(bytes, passed).await,
             Some(Call::Reserve(wanted)) => self.reserve(wanted, passed).await,
-            Some(Call::Adopt(file)) => self.adopt(file, request.changes, passed).await,
+            Some(Call::Adopt(file)) => self.adopt(file, passed).await,
             Some(Call::Rescue(rescue)) => {
                 self.rescue(rescue.file.unwrap_or_default(), rescue.reason, passed)
                     .await
@@ -306,36 +304,31 @@ impl Connection {
             .map(stored_answer)
     }
 
-    async fn retract(&self, from: LocalUpload, passed: Option<OwnedFd>) -> Result<Answer> {
-        self.session.retract(content(passed)?, from.into()).await?;
-        Ok((LocalResponse::default(), None))
-    }
-
     async fn keep(&self, keep: LocalKeep, passed: Option<OwnedFd>) -> Result<Answer> {
-        let record = keep.file.and_then(DraftRecord::read);
-        let keep = Keep {
-            record: record.ok_or_else(|| invalid("the record of a file is invalid"))?,
-            is_durable: keep.is_durable,
-            is_modified: keep.is_modified,
-            changes: keep.changes.map(Into::into),
-            since_ns: keep.since_ns,
-        };
+        let keep = Keep::read(keep).ok_or_else(|| invalid("the record of a file is invalid"))?;
+        let hold = self.session.keep_draft(content(passed)?, keep).await?;
         let response = LocalResponse {
-            is_kept: self.session.keep_draft(content(passed)?, keep).await?,
+            is_kept: hold.is_some_and(|it| it.is_safe),
+            held: hold.map(|it| it.content.into()),
             ..LocalResponse::default()
         };
         Ok((response, None))
     }
 
-    fn due(&self, ask: &Due) -> Answer {
-        let due = self.session.engine.dirty.due(ask);
-        let files = (0..).zip(&ask.files);
-        let due = files.filter_map(|(at, file)| due.contains(&file.id).then_some(at));
+    async fn reclaim(&self, passed: Option<OwnedFd>) -> Result<Answer> {
         let response = LocalResponse {
-            due: due.collect(),
+            is_kept: self.session.reclaim_draft(content(passed)?).await?,
             ..LocalResponse::default()
         };
-        (response, None)
+        Ok((response, None))
+    }
+
+    async fn sync(&self, passed: Option<OwnedFd>) -> Result<Answer> {
+        let response = LocalResponse {
+            is_kept: self.session.sync_draft(content(passed)?).await?,
+            ..LocalResponse::default()
+        };
+        Ok((response, None))
     }
 
     async fn check_successor(&self, mounts: v1::LocalSuccessor) -> Result<Answer> {
@@ -367,16 +360,9 @@ impl Connection {
         Ok((response, None))
     }
 
-    async fn adopt(
-        &self,
-        file: v1::FileRef,
-        changes: Option<v1::LocalChanges>,
-        passed: Option<OwnedFd>,
-    ) -> Result<Answer> {
+    async fn adopt(&self, file: v1::FileRef, passed: Option<OwnedFd>) -> Result<Answer> {
         let file = file_ref(file)?;
-        self.session
-            .adopt(content(passed)?, &file, changes.map(Into::into))
-            .await?;
+        self.session.adopt(content(passed)?, &file).await?;
         Ok((LocalResponse::default(), None))
     }
 

@@ -1,5 +1,6 @@
 //! Copies objects between under stores for the leader, past the cache (decision 56).
 
+mod held;
 mod leader;
 mod object;
 mod task;

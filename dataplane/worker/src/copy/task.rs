@@ -38,6 +38,13 @@ pub(super) async fn run(
     let (from, side) = (side_of(task.source_store()), side_of(task.store()));
     let invalid = || Error::new(Code::InvalidArgument, "the task is incomplete");
     let file = FileRef::try_from(task.source.ok_or_else(invalid)?).map_err(|_| invalid())?;
+    if task.is_held {
+        let stored = super::held::upload(engine, file, task.key, task.replaces.map(Into::into));
+        return Ok(CopyEvent {
+            copy: Some(stored.await?.into()),
+            ..CopyEvent::default()
+        });
+    }
     let generation = |at: usize| task.generations.last_chunk::<2>().map(|both| both[at]);
     let (mount, store) = (
         MountId(task.mount),

@@ -1,12 +1,22 @@
 //! Makes a draft dirty: with a record here, and replicas on its holders.
 
-use super::{Dirty, digest, id_of, table::random_id, turns};
+use super::{
+    Dirty, digest, id_of,
+    table::{Sharing, random_id},
+};
 use crate::draft::{size, unreadable};
-use forebay_client::{Changes, Keep, Result};
+use forebay_client::{Changes, Hold, Keep, Result};
 use forebay_proto::v1::PendingFile;
-use forebay_types::{Code, MountId};
+use forebay_types::{Code, Level, MountId, ScratchContent};
 use futures::future::join;
 use std::{fs::File, sync::Arc};
+
+/// What becomes of the replicas of a file when it gets a record.
+enum Copies {
+    Untouched,
+    /// With the changes of the content, if they are known.
+    Updated(Option<Changes>),
+}
 
 /// What holders have to know of a record. They recognize an upload of its content by the digest.
 fn for_holders(row: &PendingFile) -> PendingFile {
@@ -19,101 +29,171 @@ fn for_holders(row: &PendingFile) -> PendingFile {
 }
 
 impl Dirty {
-    /// Keeps a file until [`Dirty::forget_draft`]. `false`: its under store has to have it now.
-    pub(crate) async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<bool> {
-        let (mount, id) = (keep.record.mount, id_of(&content)?);
-        let (mounted, mount) = (
-            self.drafts.written(mount).await?,
-            self.drafts.present(mount),
-        );
+    /// See [`forebay_client::LocalWorker::keep_draft`].
+    pub(crate) async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<Option<Hold>> {
+        let mounted = self.drafts.written(keep.record.mount).await?;
+        let mount = self.drafts.present(keep.record.mount);
         let spec = mounted.spec();
-        let before = self
-            .table
-            .lock()
-            .entries
-            .get(&id)
-            .map(|entry| entry.row.clone());
-        // With `write=through`, an `fsync` waits for the store in any case.
-        let may_be_dirty =
-            spec.writes_back() || !keep.is_durable && mounted.live.contains(&keep.record.key);
-        if !may_be_dirty || spec.is_isolated() || self.table.lock().is_draining {
-            return Ok(false);
+        let id = id_of(&content)?;
+        let _alone = self.changing.take(id).await;
+        let before = self.table.lock().entries.get(&id).map(|it| it.row.clone());
+        let base = keep.record.stored.as_ref();
+        let base = base
+            .filter(|it| ScratchContent::may_be_held(it, mount))
+            .and_then(ScratchContent::of);
+        let is_live = mounted.live.contains(&keep.record.key);
+        // What is held stays so, whatever has become of the options of its mount.
+        let is_held = base.is_some() || before.as_ref().is_some_and(|row| row.content != 0);
+        let may_hold = *self.sources.level.lock() >= Level::OUTBOX
+            && spec.is_writable()
+            && !spec.is_isolated();
+        if !(may_hold && (spec.writes_back() || is_live || is_held)) {
+            return Ok(None);
         }
-        // Gets its credentials while the masters are reachable.
-        self.sources.store_of(mount).await?;
         // The FUSE host and the keeper share this open file, so the lock lasts as long as one of them has it.
         content
             .try_lock_shared()
             .map_err(|error| unreadable(&error.into()))?;
-        let Some(mut row) = before
-            .clone()
-            .or_else(|| self.new_row(mount, spec.copies()))
-        else {
-            return Ok(false);
-        };
-        [row.earlier, row.attempted] = self.earlier_contents(id, &keep.record).await?;
-        row.since_ns = keep.since_ns;
-        row.is_clean = false;
-        row.mount_path.clone_from(&spec.path);
-        mounted.service_of(&spec.uri).clone_into(&mut row.service);
-        (row.uri, row.file, row.is_durable) =
-            (spec.uri.clone(), Some(keep.record.into()), keep.is_durable);
-        {
-            let mut table = self.table.lock();
-            (row.number, row.incarnation) = (table.next, table.incarnation);
-            table.next += 1;
-        }
-        self.note_extent(&content, &mut row).await?;
-        let is_modified = keep.is_modified || before.is_none();
-        if is_modified && !row.holders.is_empty() {
-            digest::remember(&mut row.earlier, row.digest.take());
-        }
-        if row.holders.is_empty()
-            || !is_modified
-                && before
-                    .as_ref()
-                    .is_some_and(|it| for_holders(it) == for_holders(&row))
-        {
-            return self.put(&content, &row, is_modified).await;
-        }
-        if is_modified && !self.fits(&content) {
-            return Ok(false);
-        }
-        let begun = turns::now();
-        let replicated = self
-            .replicate(&content, row.clone(), is_modified, keep.changes)
-            .await;
-        if before.is_none() {
-            self.table.lock().replicated(id, begun, turns::now());
-        }
-        match replicated {
-            Ok(false) if before.is_none() && row.is_durable => {
-                self.holders.remove(&row, false).await;
-                Ok(false)
-            }
-            Ok(is_kept) => Ok(is_kept),
-            Err(error) => {
-                tracing::info!(%error, "cannot replicate a dirty file; storing it now");
-                match before {
-                    Some(before) => drop(self.put(&content, &before, false).await?),
-                    None => self.forget_draft(content).await?,
-                }
-                Ok(false)
-            }
-        }
-    }
 
-    /// `None`: there are too few workers.
-    fn new_row(&self, mount: MountId, copies: usize) -> Option<PendingFile> {
-        Some(PendingFile {
+        let is_new = before.is_none();
+        let mut row = before.clone().unwrap_or_else(|| PendingFile {
             id: random_id(),
             origin: self.sources.own.0,
-            holders: self.sources.holders(mount, copies.saturating_sub(1))?,
             ..PendingFile::default()
-        })
+        });
+        // A frozen file has not changed, whatever the successor of its owner assumes.
+        let is_modified = row.content == 0 || keep.is_modified && !keep.record.adopted;
+        if is_modified {
+            row.content = random_id().max(1);
+        }
+        if is_modified || row.holders.is_empty() {
+            [row.earlier, row.attempted] = self.earlier_contents(id, &keep.record).await?;
+            digest::remember(&mut row.earlier, row.digest.take().filter(|_| is_modified));
+        }
+        {
+            // Only here, because it says which of two contents is the later one.
+            let mut table = self.table.lock();
+            row.number = table.next;
+            table.next += 1;
+        }
+        row.since_ns = keep.since_ns;
+        row.is_clean = false;
+        row.uri.clone_from(&spec.uri);
+        row.mount_path.clone_from(&spec.path);
+        mounted.service_of(&spec.uri).clone_into(&mut row.service);
+        row.file = Some(keep.record.into());
+        // What replaces a content that survives a power cut has to survive it, too.
+        let is_durable = |base: ScratchContent| {
+            self.table
+                .lock()
+                .held(base.id)
+                .is_some_and(|it| it.row.is_durable)
+        };
+        row.is_durable |= keep.is_durable || base.is_some_and(is_durable);
+
+        // With `write=through`, an `fsync` waits for the store in any case.
+        let may_wait = (spec.writes_back() || is_live && !keep.is_durable)
+            && !self.table.lock().is_draining
+            && self.has_room(&content, &row)?
+            && (spec.copies() == 1 || self.fits(&content));
+        if may_wait && row.holders.is_empty() {
+            row.holders = self
+                .sources
+                .holders(mount, spec.copies() - 1)
+                .unwrap_or_default();
+        }
+        let name = ScratchContent {
+            worker: self.sources.own,
+            mount,
+            id: row.content,
+        };
+        let has_holders = row.holders.len() + 1 >= spec.copies();
+        let is_same = before.is_some_and(|it| for_holders(&it) == for_holders(&row));
+        let is_replicated =
+            may_wait && !row.holders.is_empty() && !(is_same && row.digest.is_some());
+        let copies = if is_replicated {
+            Copies::Updated(keep.changes)
+        } else {
+            Copies::Untouched
+        };
+        let written = self.write(&content, row, is_modified, copies);
+        let Some(has_copies) = written.await? else {
+            return Ok(None);
+        };
+        if let Some(entry) = self.table.lock().entries.get_mut(&id) {
+            entry.edits = keep.edits;
+            if is_modified && (is_new || entry.sharing == Sharing::Reclaimed) {
+                entry.sharing = Sharing::Nobody;
+            }
+        }
+        Ok(Some(Hold {
+            content: name,
+            is_safe: may_wait && has_holders && has_copies,
+        }))
     }
 
-    /// Writes a record here and on the holders, which also get the content unless it has a digest. `false`: this worker has no room.
+    /// Writes the next record of a file. Returns whether the holders that were to get it have confirmed it, or
+    /// `None` if the tier cannot name the file.
+    async fn write(
+        &self,
+        content: &Arc<File>,
+        mut row: PendingFile,
+        is_modified: bool,
+        copies: Copies,
+    ) -> Result<Option<bool>> {
+        row.incarnation = self.table.lock().incarnation;
+        self.note_extent(content, &mut row).await?;
+        let mut has_copies = true;
+        if let Copies::Updated(changes) = copies {
+            match self
+                .replicate(content, row.clone(), is_modified, changes)
+                .await
+            {
+                Ok(is_kept) => return Ok(is_kept.then_some(true)),
+                Err(error) => {
+                    tracing::info!(%error, "cannot replicate a dirty file; storing it now");
+                }
+            }
+            has_copies = false;
+        }
+        Ok(self
+            .put(content, &row, is_modified)
+            .await?
+            .then_some(has_copies))
+    }
+
+    /// Changes the record of a file, unless it has ended. Returns whether it is as safe as before.
+    pub(super) async fn amend(
+        &self,
+        content: &Arc<File>,
+        change: impl FnOnce(&mut PendingFile),
+    ) -> Result<bool> {
+        let id = id_of(content)?;
+        let _alone = self.changing.take(id).await;
+        let Some(before) = self.table.lock().entries.get(&id).map(|it| it.row.clone()) else {
+            return Ok(true);
+        };
+        let mut row = before.clone();
+        change(&mut row);
+        if row == before {
+            return Ok(true);
+        }
+        let has_room = self.has_room(content, &row)?;
+        let copies = if row.holders.is_empty() {
+            Copies::Untouched
+        } else {
+            Copies::Updated(None)
+        };
+        Ok(self.write(content, row, false, copies).await? == Some(true) && has_room)
+    }
+
+    /// See [`forebay_client::LocalWorker::sync_draft`].
+    pub(crate) async fn sync(&self, content: Arc<File>) -> Result<bool> {
+        self.amend(&content, |row| row.is_durable = true).await
+    }
+
+    /// Writes a record here and on the holders, which also get the content unless it has a digest. `false`: the tier
+    /// cannot name the file.
     async fn replicate(
         &self,
         content: &Arc<File>,

@@ -1,21 +1,21 @@
-//! Dirty files: those in mounts with `write=back` that their under store does not have yet (decision 25).
+//! Dirty files: those that workers hold until their under store has them (decision 25).
 //!
-//! The worker of the node that wrote a file, its *origin*, keeps a link and a record of it, sends replicas to other workers,
-//! the *holders* ([`crate::replica`]), and decides when it is uploaded ([`queue`]). The FUSE host *owns* the file: it
-//! may still change or rename it, so it commits it. A file whose owner is gone is an *orphan*, and any worker that has it
-//! commits it ([`recovery`]). Uploads are conditional, so two may try at once.
+//! The worker of the node that wrote a file, its *origin*, keeps a link and a record of it, and sends replicas to other
+//! workers, the *holders* ([`crate::replica`]). The FUSE host *owns* the file until it publishes it. From then on, the
+//! leader decides when it is uploaded and deleted ([`held`]). A file whose owner has ended before that is an *orphan*, and
+//! any worker that has it uploads it ([`recovery`]). Uploads are conditional, so two may try at once.
 //!
 //! Version 0.2 also left records of files that programs had mapped, even of unchanged and of scratch files. They are
 //! recovered like others, and stay while the files are open.
 
 pub(crate) mod digest;
+pub(crate) mod held;
 mod keep;
 mod power_cut;
 mod queue;
 pub(crate) mod recovery;
 
 pub(crate) mod table;
-mod turns;
 pub(crate) mod unsent;
 
 use crate::{
@@ -26,13 +26,18 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_cache::{DirtyFile, Store};
-use forebay_client::{DraftRecord, Error, KeptDraft, Result, disk::Disk};
+use forebay_client::{DraftRecord, Error, KeptDraft, Master, Result, disk::Disk};
+use forebay_concurrency::Locks;
 use forebay_proto::v1::PendingFile;
 use forebay_types::{Code, ContentId, Fingerprint, MountId, MountSpec, error::chain};
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use prost::Message as _;
-use std::{collections::BTreeMap, fs::File, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    sync::{Arc, OnceLock},
+};
 use table::{Entry, Table, random_id};
 use tokio::sync::RwLock;
 
@@ -66,6 +71,9 @@ pub(crate) struct Dirty {
     pub(crate) table: Arc<Mutex<Table>>,
     /// Shared while a replica changes, exclusive while replicas become orphans.
     pub(crate) takeover: RwLock<()>,
+    /// Held while the record of a file of this node changes or ends.
+    changing: Locks<ContentId>,
+    pub(crate) master: OnceLock<Master>,
 }
 
 impl Dirty {
@@ -75,8 +83,10 @@ impl Dirty {
             sources: drafts.sources.clone(),
             disk: drafts.disk.clone(),
             holders: Arc::new(Holders::new(drafts.clone(), metrics)),
+            table: drafts.held.clone(),
             drafts,
-            table: Arc::default(),
+            changing: Locks::default(),
+            master: OnceLock::new(),
             takeover: RwLock::default(),
         }
     }
@@ -84,7 +94,17 @@ impl Dirty {
     /// Reads the records that an earlier process has left.
     pub(crate) async fn load(&self) -> Result<()> {
         self.read_records().await?;
-        self.set_torn_files_aside().await
+        self.set_torn_files_aside().await?;
+        let entries = self
+            .table
+            .lock()
+            .select(|it| !it.row.is_replica && it.row.content != 0);
+        for entry in entries {
+            if let Some(content) = self.open(&entry).await?.filter(|it| !is_owned(it)) {
+                self.require_intact(&entry, &content).await?;
+            }
+        }
+        Ok(())
     }
 
     async fn read_records(&self) -> Result<()> {
@@ -138,7 +158,16 @@ impl Dirty {
         ))
     }
 
-    /// Writes a record, on this worker only. `false`: the tier cannot take the file.
+    /// Whether a file may wait on this worker.
+    pub(crate) fn has_room(&self, content: &File, row: &PendingFile) -> Result<bool> {
+        let is_admitted = self
+            .table
+            .lock()
+            .has_room_for(id_of(content)?, row.is_replica);
+        Ok(is_admitted && self.store.dirty.has_room(content, row.is_durable))
+    }
+
+    /// Writes a record, on this worker only. `false`: the tier cannot name the file.
     pub(crate) async fn put(
         &self,
         content: &Arc<File>,
@@ -146,9 +175,6 @@ impl Dirty {
         is_modified: bool,
     ) -> Result<bool> {
         let mut new = Entry::new(id_of(content)?, row.clone(), size(content)?);
-        if !self.table.lock().has_room_for(&new) {
-            return Ok(false);
-        }
         let (store, table, content) = (self.store.clone(), self.table.clone(), content.clone());
         // One step, which is completed even if the caller gives up.
         let keep = move || {
@@ -186,14 +212,15 @@ impl Dirty {
             && let Some(entry) = self.table.lock().entries.get_mut(&id)
         {
             entry.uploaded = result.as_ref().ok().cloned();
-            entry.schedule.uploaded_at = result.is_ok().then(|| turns::now().instant);
             entry.error = result.as_ref().err().map(ToString::to_string);
         }
     }
 
     /// Removes a dirty file and its replicas: the under store has it, or nobody wants it.
     pub(crate) async fn forget_draft(&self, content: Arc<File>) -> Result<()> {
-        let entry = self.table.lock().entries.get(&id_of(&content)?).cloned();
+        let id = id_of(&content)?;
+        let _alone = self.changing.take(id).await;
+        let entry = self.table.lock().entries.get(&id).cloned();
         if let Some(entry) = entry
             && !self
                 .holders
@@ -244,9 +271,10 @@ impl Dirty {
         Ok(content.map(Arc::new))
     }
 
-    /// What a former process has kept for the under stores that are mounted, in the order in which it was written.
+    /// What a former process has kept and not published for the under stores that are mounted, in the order in which it was written.
     pub(crate) async fn kept_drafts(&self) -> Result<Vec<KeptDraft>> {
-        let entries = self.table.lock().select(|entry| !entry.row.is_replica);
+        let own = self.table.lock().select(|entry| !entry.row.is_replica);
+        let entries = self.unpublished(own.clone()).await?;
         let mut drafts = Vec::new();
         let mut elsewhere = BTreeMap::<&str, usize>::new();
         for entry in &entries {
@@ -263,7 +291,7 @@ impl Dirty {
                 }
                 continue;
             };
-            if entries.iter().any(|other| other.supersedes(entry)) {
+            if !entry.has_name() || own.iter().any(|other| other.supersedes(entry)) {
                 self.forget_entry(entry).await?;
             } else if let Some(content) = self.open(entry).await?.and_then(Arc::into_inner)
                 && let Some(record) = entry.row.file.clone().and_then(DraftRecord::read)

@@ -1,12 +1,16 @@
 //! Finds dirty files whose owner is gone, and stores them.
 
-use super::{id_of, is_owned, table::Entry, turns::now};
+use super::{id_of, is_owned, table::Entry};
 use crate::{dirty::Dirty, engine::Engine};
-use forebay_client::{DraftRecord, Error, Master, Result, commit::is_erased};
+use forebay_client::{DraftRecord, Error, Master, Result, call::after_renames, commit::is_erased};
 use forebay_proto::v1::{CheckDirtyResponse, DraftRow, LostRequest};
 use forebay_service::Shutdown;
 use forebay_types::{Code, ContentId, MountId};
-use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
+use futures::{
+    StreamExt as _,
+    future::{join, join_all, try_join_all},
+    stream::FuturesUnordered,
+};
 use std::{
     collections::{BTreeMap, HashSet},
     fs::File,
@@ -24,7 +28,7 @@ const PARALLEL: usize = 8;
 /// How long an origin that is reachable again may take to appear in the topology.
 const RETURN: Duration = Duration::from_secs(5);
 /// How often a stopping worker logs what it waits for.
-const LOG_EVERY: u32 = 30;
+const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What a holder does with a replica.
 #[derive(Debug, PartialEq, Eq)]
@@ -61,32 +65,42 @@ impl Recovery {
     }
 
     async fn find_orphans(&self) {
+        let dirty = &self.engine.dirty;
         loop {
-            let entries = self
-                .engine
-                .dirty
+            let entries = dirty
                 .table
                 .lock()
-                .select(|entry| entry.row.is_replica || !self.engine.is_embedded);
-            let (mut origins, mut unowned) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
-            for entry in entries {
-                if entry.row.is_replica {
-                    origins.entry(entry.row.origin).or_default().push(entry);
-                } else if !entry.is_orphan
-                    && (self.is_unmounted(&entry) || self.is_unlocked(&entry).await)
-                {
-                    unowned.push(entry);
-                }
+                .select(|it| it.row.is_replica || !it.is_orphan);
+            let (replicas, own) = entries.into_iter().partition(|it| it.row.is_replica);
+            let mut origins = BTreeMap::<_, Vec<_>>::new();
+            for replica in replicas as Vec<Entry> {
+                origins.entry(replica.row.origin).or_default().push(replica);
             }
-            self.take_over(&unowned).await;
-            join_all(
-                origins
-                    .into_iter()
-                    .map(|(origin, replicas)| self.check_origin(origin, replicas)),
-            )
-            .await;
+            let checks = origins
+                .into_iter()
+                .map(|(origin, replicas)| self.check_origin(origin, replicas));
+            let (own, replicas) = join(self.check_own(own), try_join_all(checks)).await;
+            if let Err(error) = own.and(replicas) {
+                tracing::debug!(%error, "cannot find out what has become of dirty files; retrying");
+            }
             sleep(INTERVAL).await;
         }
+    }
+
+    async fn check_own(&self, entries: Vec<Entry>) -> Result<()> {
+        let dirty = &self.engine.dirty;
+        let mut unowned = Vec::new();
+        for entry in dirty.unpublished(entries).await? {
+            // The volume in this process continues with those of earlier ones.
+            let is_resumed =
+                self.engine.is_embedded && entry.row.incarnation != dirty.table.lock().incarnation;
+            if !is_resumed && (self.is_unmounted(&entry) || self.is_unlocked(&entry).await) {
+                unowned.push(entry);
+            }
+        }
+        // Their owners may have published them in between.
+        self.take_over(&dirty.unpublished(unowned).await?).await;
+        Ok(())
     }
 
     async fn is_unlocked(&self, entry: &Entry) -> bool {
@@ -101,7 +115,7 @@ impl Recovery {
             .is_none_or(|mounted| !mounted.has_store(&entry.row.uri, &entry.row.service))
     }
 
-    async fn check_origin(&self, origin: u64, replicas: Vec<Entry>) {
+    async fn check_origin(&self, origin: u64, replicas: Vec<Entry>) -> Result<()> {
         let (asked, ids) = (
             Instant::now(),
             replicas.iter().map(|entry| entry.row.id).collect(),
@@ -127,7 +141,31 @@ impl Recovery {
                 }
             }
         }
-        self.take_over(&orphans).await;
+        orphans.retain(|replica| !replica.is_orphan);
+        self.take_over_replicas(orphans).await
+    }
+
+    /// Offers those that files have to the masters, and makes orphans of those that were never published.
+    async fn take_over_replicas(&self, replicas: Vec<Entry>) -> Result<()> {
+        let dirty = &self.engine.dirty;
+        let (named, mut unpublished): (Vec<_>, Vec<_>) =
+            replicas.into_iter().partition(|it| it.row.content != 0);
+        let traces = dirty.trace(&named).await?;
+        let mut adopted = Vec::new();
+        for (replica, trace) in named.into_iter().zip(traces) {
+            if trace.file.is_some() {
+                let _alone = dirty.takeover.write().await;
+                dirty.adopt(&replica).await?;
+                adopted.extend(dirty.table.lock().current(&replica).cloned());
+            } else if trace.is_obsolete {
+                dirty.forget_entry(&replica).await?;
+            } else {
+                unpublished.push(replica);
+            }
+        }
+        dirty.trace(&adopted).await?;
+        self.take_over(&unpublished).await;
+        Ok(())
     }
 
     async fn take_over(&self, entries: &[Entry]) {
@@ -156,9 +194,6 @@ impl Recovery {
                 running.push(async move {
                     if let Err(error) = self.recover(&orphan).await {
                         let mut table = self.engine.dirty.table.lock();
-                        if let Some(entry) = table.current(&orphan) {
-                            entry.error = None;
-                        }
                         table.fail(orphan.content, &error.message, Instant::now());
                     }
                     key
@@ -172,12 +207,17 @@ impl Recovery {
     }
 
     fn due_orphans(&self, busy: &HashSet<(MountId, ContentId)>) -> Vec<Entry> {
-        let mut table = self.engine.dirty.table.lock();
+        let table = self.engine.dirty.table.lock();
         let orphans = table.entries.values().filter(|entry| entry.is_orphan);
         let mounts: HashSet<_> = orphans.map(Entry::mount).collect();
         let due = mounts.into_iter().flat_map(|mount| {
             let most = PARALLEL - busy.iter().filter(|(of, _)| *of == mount).count();
-            table.due_orphans(mount, |id| busy.contains(&(mount, id)), most, now())
+            table.due_orphans(
+                mount,
+                |id| busy.contains(&(mount, id)),
+                most,
+                Instant::now(),
+            )
         });
         due.collect()
     }
@@ -188,7 +228,7 @@ impl Recovery {
         let (Some(content), Some(mut record)) = (engine.dirty.open(orphan).await?, record) else {
             return Ok(());
         };
-        if self.is_obsolete(orphan).await {
+        if record.place.is_none() || self.is_obsolete(orphan).await {
             return engine.dirty.forget_draft(content).await;
         }
         record.mount = engine.drafts.present(record.mount);
@@ -199,22 +239,20 @@ impl Recovery {
             };
             record.mount = mount;
         }
-        // After a power cut, the size of a file can be right although its bytes are not.
         let row = &orphan.row;
-        let has_copies = row.is_replica || !row.holders.is_empty();
-        if has_copies
-            && !row.is_durable
-            && orphan.uploaded.is_none()
-            && Some(engine.dirty.digest(&content).await?) != row.digest
-        {
-            return engine
+        if orphan.uploaded.is_none() && !engine.dirty.require_intact(orphan, &content).await? {
+            return Ok(());
+        }
+        if row.content != 0 {
+            // The origin of a replica may live, and can only tell an upload from a conflict.
+            let is_own = !row.is_replica && orphan.uploaded.is_none();
+            let enter = engine
                 .dirty
-                .set_aside(
-                    orphan,
-                    "it differs from its other copies, which will be stored",
-                    true,
-                )
-                .await;
+                .enter(&self.master, (orphan, &content), record.clone());
+            if is_own && enter.await? {
+                return Ok(());
+            }
+            record = self.locate(record).await?;
         }
         let stored = match orphan.uploaded.clone() {
             None => match engine.uploads.upload_record(&content, record.clone()).await {
@@ -238,6 +276,17 @@ impl Recovery {
         })?;
         engine.dirty.table.lock().note_recovered(row.id);
         engine.dirty.forget_draft(content).await
+    }
+
+    /// Earlier contents of the file may be in the outbox, and its directory may have another name by now.
+    async fn locate(&self, record: DraftRecord) -> Result<DraftRecord> {
+        let ask = || {
+            let mut client = self.master.write_back();
+            let file = DraftRow::from(record.clone());
+            async move { client.locate(file).await }
+        };
+        let located = after_renames(|| self.master.retrying("locate", ask)).await?;
+        Ok(DraftRecord::read(located.into_inner()).unwrap_or(record))
     }
 
     /// The mount that replaces one which a restore has lost; an error until there is one. `None`: the file is given up,
@@ -357,29 +406,19 @@ impl Dirty {
         Err(Error::new(Code::Unavailable, why))
     }
 
-    /// Accepts no more dirty files, and waits until the under stores have all of them. Needs no master.
+    /// Lets no more files wait, and waits until the under stores have all that do.
     pub(crate) async fn drain(&self) {
         self.table.lock().is_draining = true;
-        for round in 0.. {
+        let mut logged: Option<Instant> = None;
+        loop {
             let Some(dirty) = self.table.lock().total() else {
                 return;
             };
-            if round % LOG_EVERY == 0 {
+            if logged.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
                 tracing::info!("not stopping yet: {dirty}");
+                logged = Some(Instant::now());
             }
-            // Their owners get a moment to publish them.
-            let uploaded = self.table.lock().select(|entry| entry.uploaded.is_some());
-            sleep(INTERVAL).await;
-            for entry in uploaded {
-                let is_same = self
-                    .table
-                    .lock()
-                    .current(&entry)
-                    .is_some_and(|now| now.uploaded.is_some());
-                if is_same && let Err(error) = self.forget_entry(&entry).await {
-                    tracing::warn!(%error, "cannot remove a file that the under store has");
-                }
-            }
+            sleep(INTERVAL / 10).await;
         }
     }
 }

@@ -4,7 +4,7 @@ use super::queue::Schedule;
 use crate::replica::sums::Sums;
 use bytes::Bytes;
 use forebay_proto::v1::{DirtyFiles, PendingFile};
-use forebay_types::{Attr, ContentId, Fingerprint, MountId, SCRATCH_PREFIX};
+use forebay_types::{Attr, ContentId, Fingerprint, MountId, Ranges, SCRATCH_PREFIX};
 use std::{
     borrow::Borrow,
     collections::{BTreeMap, HashMap, HashSet, VecDeque},
@@ -19,8 +19,8 @@ const MAX_DEPTH: usize = 8;
 /// Recovered replicas that are remembered for the return of their origin.
 const MAX_RECOVERED: usize = 16_384;
 
-/// Most dirty files of this node, because each occupies a descriptor of the process that wrote it; and most replicas.
-const MAX_FILES: [usize; 2] = [1024, 4096];
+/// Dirty files of this node, and replicas, beyond which `close` waits for the under store.
+const MAX_FILES: [usize; 2] = [32_768, 65_536];
 
 /// A dirty file of this node, or a replica.
 #[derive(Clone, Debug)]
@@ -39,6 +39,21 @@ pub(crate) struct Entry {
     pub(super) schedule: Schedule,
     /// Of a replica, if they are known.
     pub(crate) sums: Option<Arc<Sums>>,
+    /// If known: where it differs from the version that its record continues.
+    pub(crate) edits: Option<Ranges>,
+    pub(super) sharing: Sharing,
+}
+
+/// Who has a held content besides its writer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sharing {
+    Nobody,
+    /// Nobody, and since then no file has had it.
+    Replaced(Instant),
+    /// A reader, an upload or the cache may have it for ever.
+    Read,
+    /// Its writer is changing it again.
+    Reclaimed,
 }
 
 impl Entry {
@@ -53,6 +68,8 @@ impl Entry {
             is_orphan: false,
             schedule: Schedule::default(),
             sums: None,
+            edits: None,
+            sharing: Sharing::Read,
         }
     }
 
@@ -64,6 +81,14 @@ impl Entry {
         self.row.file.as_ref().map_or(&[], |file| &file.key)
     }
 
+    /// Otherwise it is no content of any file.
+    pub(super) fn has_name(&self) -> bool {
+        self.row
+            .file
+            .as_ref()
+            .is_some_and(|file| file.name.is_some())
+    }
+
     /// The key of its directory with the slash, cut to `depth` names.
     fn directory(&self, depth: usize) -> &[u8] {
         let slashes = (1..).zip(self.key()).filter(|(_, byte)| **byte == b'/');
@@ -72,18 +97,17 @@ impl Entry {
 
     /// Whether it is a later content of the same file, written on the same node.
     pub(crate) fn supersedes(&self, other: &Entry) -> bool {
-        self.row.number > other.row.number
+        self.has_name()
+            && self.row.number > other.row.number
             && (self.key(), &self.row.uri, self.row.origin)
                 == (other.key(), &other.row.uri, other.row.origin)
-            && self.scratch_serial() == other.scratch_serial()
+            && self.serial() == other.serial()
     }
 
-    /// The serial number of a scratch file, whose key does not identify it.
-    fn scratch_serial(&self) -> Option<u64> {
+    /// The serial number of a file whose key does not identify it: the masters rename scratch files and held ones.
+    fn serial(&self) -> Option<u64> {
         let attr = self.row.file.as_ref()?.attr.map(Attr::from)?;
-        self.key()
-            .starts_with(SCRATCH_PREFIX)
-            .then_some(attr.serial.0)
+        (self.row.content != 0 || self.key().starts_with(SCRATCH_PREFIX)).then_some(attr.serial.0)
     }
 
     pub(crate) fn dirty(&self) -> DirtyFiles {
@@ -107,6 +131,7 @@ pub(crate) struct Table {
     pub(super) entries: HashMap<ContentId, Entry>,
     by_id: Index<u64>,
     by_key: Index<Bytes>,
+    by_name: Index<u64>,
     /// As in [`MAX_FILES`].
     counts: [usize; 2],
     /// The number of the next record.
@@ -143,6 +168,7 @@ impl Default for Table {
             entries: HashMap::new(),
             by_id: Index::new(),
             by_key: Index::new(),
+            by_name: Index::new(),
             counts: [0; 2],
             next: 0,
             incarnation: random_id(),
@@ -163,6 +189,10 @@ impl Table {
             .entry(Bytes::copy_from_slice(entry.key()))
             .or_default()
             .push(entry.content);
+        self.by_name
+            .entry(entry.row.content)
+            .or_default()
+            .push(entry.content);
         self.counts[usize::from(entry.row.is_replica)] += 1;
         self.entries.insert(entry.content, entry);
     }
@@ -171,16 +201,34 @@ impl Table {
         let entry = self.entries.remove(&content)?;
         unindex(&mut self.by_id, &entry.row.id, content);
         unindex(&mut self.by_key, entry.key(), content);
+        unindex(&mut self.by_name, &entry.row.content, content);
         self.counts[usize::from(entry.row.is_replica)] -= 1;
         Some(entry)
     }
 
-    /// An empty file always has room: it may be a marker, which must not be stored before its data.
-    pub(super) fn has_room_for(&self, entry: &Entry) -> bool {
-        let kind = usize::from(entry.row.is_replica);
-        self.counts[kind] < MAX_FILES[kind]
-            || entry.size == 0
-            || self.entries.contains_key(&entry.content)
+    pub(super) fn has_room_for(&self, content: ContentId, is_replica: bool) -> bool {
+        let kind = usize::from(is_replica);
+        self.counts[kind] < MAX_FILES[kind] || self.entries.contains_key(&content)
+    }
+
+    /// As [`Table::held`], for somebody who is going to read it.
+    pub(crate) fn share(&mut self, id: u64) -> Option<&Entry> {
+        let content = self.held(id)?.content;
+        let entry = self.entries.get_mut(&content)?;
+        entry.sharing = Sharing::Read;
+        Some(entry)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// The file of this worker that the masters may know by this id.
+    pub(crate) fn held(&self, id: u64) -> Option<&Entry> {
+        let named = self.by_name.get(&id)?.iter().map(|it| &self.entries[it]);
+        named
+            .into_iter()
+            .find(|entry| !entry.row.is_replica && entry.sharing != Sharing::Reclaimed)
     }
 
     pub(crate) fn has_id(&self, id: u64) -> bool {
@@ -279,6 +327,7 @@ pub(super) mod tests {
     pub(crate) fn entry(key: &str, size: u64) -> Entry {
         let file = Some(DraftRow {
             key: key.to_owned().into(),
+            name: Some(key.to_owned().into()),
             ..DraftRow::default()
         });
         let content = ContentId::of(&tempfile::tempfile().unwrap()).unwrap();

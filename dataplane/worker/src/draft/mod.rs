@@ -29,6 +29,7 @@ pub(crate) struct Drafts {
     pub(crate) lost_mounts: LostMounts,
     pub(crate) bases: Bases,
     pub(crate) intake: Intake,
+    pub(crate) held: Arc<parking_lot::Mutex<crate::dirty::table::Table>>,
 }
 
 impl Drafts {
@@ -41,6 +42,7 @@ impl Drafts {
             lost_mounts: LostMounts::default(),
             bases: Bases::default(),
             intake: Intake::default(),
+            held: Arc::default(),
         }
     }
 

@@ -55,6 +55,9 @@ pub trait Registrant: Send + Sync + 'static {
     fn set_joined_s(&self, _joined_s: u64) {}
     /// The connection to the leader was interrupted, so the masters may have another state by now.
     fn doubt_ids(&self) {}
+    /// Records the feature level of the cluster.
+    fn set_level(&self, _level: Level) {}
+
     /// Takes the first inode since the cluster was last restored, and that of the leader's term.
     fn set_first_inos(&self, _era: Ino, _term: Ino) {}
 
@@ -221,6 +224,7 @@ impl<N: Registrant> Registration<N> {
         if let Some(why) = Level(answer.cluster_level).refuse_cluster() {
             anyhow::bail!(why);
         }
+        self.worker.set_level(Level(answer.cluster_level));
         if answer.joined_s != worker.joined_s {
             self.worker.set_joined_s(answer.joined_s);
         }
@@ -240,6 +244,7 @@ impl<N: Registrant> Registration<N> {
             match timeout(HEARTBEAT_TIMEOUT, self.heartbeat(&now, &reported)).await {
                 Ok(Ok(answer)) if answer.known => {
                     reported = now;
+                    self.worker.set_level(Level(answer.cluster_level));
                     self.set_interval(answer.heartbeat_ms);
                     if answer.topology.is_some() && answer.topology != self.topology.version() {
                         // Workers with different topologies may both fetch the same page from the

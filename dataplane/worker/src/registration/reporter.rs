@@ -95,6 +95,10 @@ impl Registrant for Reporter {
         self.engine.store.doubt_ids();
     }
 
+    fn set_level(&self, level: forebay_types::Level) {
+        *self.engine.sources.level.lock() = level;
+    }
+
     fn set_first_inos(&self, era: Ino, term: Ino) {
         self.engine.store.set_first_ino(era);
         self.engine.store.set_inherited_below(term);

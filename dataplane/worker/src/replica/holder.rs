@@ -87,8 +87,6 @@ impl Replicas {
         {
             return Err(refused("its mount has no replicas here"));
         }
-        // Gets its credentials while the masters are reachable.
-        sources.store_of(mount).await?;
         // The origin must not choose where an unsent file is retried.
         Ok((
             PendingFile {
@@ -109,7 +107,10 @@ impl Replicas {
         let table = self.dirty.table.lock();
         if table.is_draining {
             Err(refused("this worker is stopping"))
-        } else if table.recovered.contains(&row.id) || before.iter().any(|entry| entry.is_orphan) {
+        } else if table.with_id(row.id).iter().any(|it| !it.row.is_replica)
+            || table.recovered.contains(&row.id)
+            || before.iter().any(|entry| entry.is_orphan)
+        {
             Err(refused("this worker has taken the file over"))
         } else if before.iter().any(|entry| entry.row.number > row.number) {
             Err(refused("it is outdated"))
@@ -140,7 +141,7 @@ impl Replicas {
     }
 
     async fn record(&self, row: &PendingFile, content: &Arc<File>, before: &[Entry]) -> Result<()> {
-        if !self.dirty.put(content, row, true).await? {
+        if !(self.dirty.has_room(content, row)? && self.dirty.put(content, row, true).await?) {
             return Err(refused("too many dirty files"));
         }
         let id = id_of(content)?;

@@ -94,17 +94,6 @@ impl Holders {
         shipment
     }
 
-    /// See [`Shipment::checksums`].
-    pub(crate) async fn checksums(&self, changes: Option<Changes>, size: u64) -> Vec<u32> {
-        let known = changes
-            .as_ref()
-            .and_then(|changes| self.shipments.lock().get(&changes.series).cloned());
-        match known.zip(changes) {
-            Some(((shipment, _), changes)) => shipment.lock().await.checksums(&changes, size),
-            None => Vec::new(),
-        }
-    }
-
     pub(crate) fn end_series(&self, series: u64) {
         self.shipments.lock().remove(&series);
     }

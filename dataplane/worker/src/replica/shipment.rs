@@ -77,16 +77,6 @@ impl Shipment {
             .is_some()
     }
 
-    /// The CRC32C of each page after these changes, or nothing unless all are known. A later report may have overtaken them.
-    pub(super) fn checksums(&mut self, changes: &Changes, size: u64) -> Vec<u32> {
-        self.note(changes);
-        if self.sums.missing(size).is_empty() {
-            self.sums.0.values().map(|sum| sum.crc).collect()
-        } else {
-            Vec::new()
-        }
-    }
-
     /// Sends the changes ahead of their seal.
     pub(crate) async fn stage(
         &mut self,

@@ -72,6 +72,8 @@ pub struct View {
 pub struct Sources {
     pub(crate) own: WorkerId,
     view: watch::Sender<Arc<View>>,
+    /// The feature level of the cluster, as of the last heartbeat.
+    pub(crate) level: Mutex<forebay_types::Level>,
     pub(crate) workers: WorkerPool,
     /// Workers to avoid, per mount: one that waits for the under store of a mount still serves the
     /// others.
@@ -114,6 +116,7 @@ impl Sources {
         Sources {
             own,
             view: watch::Sender::default(),
+            level: Mutex::new(forebay_types::Level::FLOOR),
             workers: WorkerPool::new(dialer),
             avoid: Mutex::default(),
             throttled: Mutex::default(),

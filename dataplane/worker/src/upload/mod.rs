@@ -22,8 +22,7 @@ use forebay_proto::v1::BehaviorRequest;
 use forebay_service::Shutdown;
 use forebay_types::{AccessChange, Code, Fingerprint, Ranges, ShownMount, strict::is_columnar};
 use forebay_ufs::{
-    Content, Deletion, Limits, NewObject, PART_SIZE, Part, PartContent, Precondition, StoreWriter,
-    UnderStore,
+    Content, Limits, NewObject, PART_SIZE, Part, PartContent, Precondition, StoreWriter, UnderStore,
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use incomplete::Incomplete;
@@ -131,9 +130,6 @@ impl Uploads {
             self.drafts.prepare_draft(to.mount);
             return kept;
         }
-        if size(content)? == 0 {
-            self.dirty.await_data(content, &to).await?;
-        }
         let mut attempts = 0;
         loop {
             attempts += 1;
@@ -212,19 +208,6 @@ impl Uploads {
         let beside = beside.ok_or(conflict)?;
         tracing::warn!(kept = %beside.key.escape_ascii(), "another program has changed a file in the under store: both are kept");
         self.upload_record(content, beside).await
-    }
-
-    /// Deletes an object if it has this content.
-    pub(crate) async fn retract(&self, content: Arc<File>, from: &Upload) -> Result<()> {
-        let mut mounted = self.drafts.written(from.mount).await?;
-        let store = &*self.sources.open(&mut mounted).await?;
-        if let Some(found) = self.find(store, &content, &from.key).await?
-            && let Some(writer) = store.writer()
-        {
-            let deleted = writer.delete(&from.key, Deletion::Only(&found)).await;
-            deleted.map_err(|error| from_ufs(&error))?;
-        }
-        Ok(())
     }
 
     /// The version of an object, if that has this content.

@@ -160,7 +160,7 @@ async fn a_writer_in_another_process_stores_content_and_caches_it() {
         fingerprint: stored,
         ..put(&store, "other", content(2, MIB)).await
     };
-    client.adopt(written.clone(), &file, None).await.unwrap();
+    client.adopt(written.clone(), &file).await.unwrap();
     let open = client.open(&file).await.unwrap();
     assert!(open.whole && store.reads().len() <= 3);
     assert_eq!(pread(&open, 5..12), &b"changed"[..]);

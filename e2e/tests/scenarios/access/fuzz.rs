@@ -224,7 +224,6 @@ fn fuzz_packets_to_a_worker() {
         v1::LocalRequest {
             id: 1,
             call: Some(call),
-            changes: None,
         }
         .encode_to_vec()
     };

@@ -28,7 +28,9 @@ fn a_lock_excludes_other_nodes_and_shows_their_writes() {
             assert_eq!(refused, "EAGAIN", "{mode} {lock}");
             other.send(&format!("{lock}(fd, LOCK_EX)"));
             one.run(&format!("{lock}(fd, LOCK_UN)"));
-            assert_eq!(node.object("file").unwrap(), first.as_bytes());
+            if mode == "through" {
+                assert_eq!(node.object("file").unwrap(), first.as_bytes());
+            }
             assert_eq!(other.answer().unwrap(), "ok");
             other.run(&format!("assert os.pread(fd, 9, 0) == b'{first}'"));
             // Closing the file gives the lock up.

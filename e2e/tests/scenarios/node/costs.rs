@@ -1,17 +1,11 @@
 //! The calls, commits and copies that files cost (decision 76). Heartbeats and reports of leases come on top.
 
-use super::{
-    Node, PATIENCE,
-    program::Program,
-    write_back::{RECOVERY, start},
-    writing::volume_at,
-};
+use super::{Node, PATIENCE, program::Program, write_back::start, writing::volume_at};
 use crate::{releases::run, world::eventually};
 use forebay_proto::v1::ResolveRequest;
 use forebay_testkit::{
     http::{get, metric},
     process::{Forebay, forebay},
-    s3::{Effect, Fault, Op},
 };
 use std::{fs, path::PathBuf, process::Command};
 
@@ -45,9 +39,7 @@ fn start_with_slow_journal() -> (Node, PathBuf) {
         .env("LD_PRELOAD", library.to_str().unwrap());
     let node = Node::around(playground, &forebay().unwrap(), 1, 2);
     let secret = &node.world.credentials.secret_key;
-    // Requests that a test holds would be repeated after their timeout, and count twice.
-    node.mount_with("/ns/x", "x", secret, "back", &[("request_timeout", "5m")])
-        .unwrap();
+    node.mount("/ns/x", "x", secret, "back").unwrap();
     let at = node.attach(&volume_at(&node, 0)).unwrap();
     node.await_workers();
     (node, at)
@@ -92,24 +84,17 @@ fn costs(node: &Node, work: impl FnOnce()) -> Costs {
 }
 
 #[test]
-fn a_new_file_takes_two_calls_of_the_leader_and_shares_its_commit() {
-    let (node, at) = start_with_slow_journal();
+fn a_new_file_takes_two_calls_of_the_leader_and_one_request() {
+    let (node, at) = start();
     let mut program = Program::start(&at);
     program.run("os.mkdir('d'); write('d/first', b'x')");
     node.await_clean();
     program.run("os.listdir('d')");
     let before = node.world.server.stats();
     let costs = costs(&node, || {
-        // So that the sizes of the batches do not depend on the speed of the program.
-        let held = node
-            .world
-            .server
-            .inject(Fault::new(Effect::Hold).on(Op::Put));
         program.run(&format!(
             "for n in range({FILES}): write(f'd/{{n}}', bytes(4096))"
         ));
-        eventually("a batch is under way", RECOVERY, || held.hits() >= 64);
-        drop(held);
         node.await_clean();
     });
     // Until the worker knows that the store enforces conditions, it repeats each 16th PUT (decision 33).
@@ -117,9 +102,10 @@ fn a_new_file_takes_two_calls_of_the_leader_and_shares_its_commit() {
     assert!((FILES..=FILES + FILES / 16).contains(&puts), "{puts}");
     assert!((FILES..FILES + FILES / 8).contains(&costs.opens));
     assert!(costs.lookups <= FILES / 8);
-    assert!(costs.syncs <= FILES / 6);
-    // A draft, its record, the upload, the adoption and the end.
-    assert!(costs.socket_calls <= 5 * FILES + FILES / 4);
+    // At worst, its close and the two records of its upload share none.
+    assert!(costs.syncs <= 3 * FILES + FILES / 8);
+    // A draft, and its record.
+    assert!(costs.socket_calls <= 2 * FILES + FILES / 4);
 }
 
 fn remove_tree(node: &Node, remove: impl FnOnce(&str)) -> Costs {
@@ -130,6 +116,7 @@ fn remove_tree(node: &Node, remove: impl FnOnce(&str)) -> Costs {
     run(&masters, "fs sync -r /ns/x");
     let costs = costs(node, || remove(&masters));
     assert!(costs.lookups <= FILES / 8);
+    node.flush();
     assert_eq!(node.object("tree/7"), None);
     costs
 }
@@ -152,17 +139,10 @@ fn a_tree_is_removed_without_lookups_and_shares_commits() {
 }
 
 #[test]
-fn a_marker_is_not_published_while_its_data_waits_for_a_batch() {
+fn a_marker_is_published_after_its_data() {
     let (node, at) = start();
     let mut program = Program::start(&at);
-    let held = node
-        .world
-        .server
-        .inject(Fault::new(Effect::Hold).on(Op::Put).below("x/slow"));
-    program.run("os.mkdir('d'); write('slow', b'x')");
-    eventually("a batch is under way", RECOVERY, || held.hits() > 0);
-    program.run("write('d/part', b'x'); os.mknod('d/_SUCCESS')");
-    drop(held);
+    program.run("os.mkdir('d'); write('d/part', b'x'); os.mknod('d/_SUCCESS')");
     node.await_clean();
     let [part, marker] = ["/ns/x/d/part", "/ns/x/d/_SUCCESS"].map(|path| {
         let request = ResolveRequest {

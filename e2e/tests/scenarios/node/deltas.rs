@@ -223,3 +223,28 @@ fn the_cache_gets_the_checksums_of_the_last_change() {
         [0; 3]
     );
 }
+
+#[test]
+fn edits_of_a_held_file_alternate_between_two_contents() {
+    let (mut node, at) = start_with(&SOON);
+    let hold = Fault::new(Effect::Hold).on(Op::Put);
+    let hold = node.world.server.inject(hold);
+    let mut program = writer(&node, &at);
+    program.run("put(0, 8 * M); both(os.close)");
+    let contents = format!(
+        "contents = lambda: set(os.listdir('{}'))",
+        node.cache(0, "dirty").display()
+    );
+    program.run(&contents);
+    program.run("seen = set()");
+    program.run("def edit(n): global fds; fds = reopen(); put(n * 70_000, 9); put(8 * M + n, 1); both(os.close); seen.update(contents())");
+    let bytes = sent(&node, &mut program, "[edit(n) for n in range(100)]");
+    // Only an edit that finds no twin makes a copy.
+    program.run("assert len(seen) < 20, len(seen)");
+    assert!(bytes < MIB, "{bytes}");
+    assert!(fs::read(at.join("f")).unwrap() == model(&node));
+    assert_held(&node, "the edits");
+    node.lose();
+    hold.lift();
+    node.await_object("f", &model(&node));
+}

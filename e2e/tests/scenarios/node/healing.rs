@@ -183,7 +183,11 @@ fn names_lead_to_their_dirty_files_after_a_loss() {
             fs::metadata(at.join("run")).is_ok_and(|run| run.ino() != former)
         });
         assert!(!at.join("next/model").exists());
-        assert_eq!(fs::read_to_string(at.join("run/model")).unwrap(), "2");
+        for name in ["log", "model", "removed", "renamed"] {
+            eventually("the worker has entered its files", RECOVERY, || {
+                fs::read(at.join("run").join(name)).is_ok_and(|it| it == b"2")
+            });
+        }
         write("model", "3");
         let mut program = Program::start(&at.join("run"));
         program.run("log = open('log', 'a'); log.write('3'); log.close(); os.remove('removed'); os.rename('renamed', 'final')");

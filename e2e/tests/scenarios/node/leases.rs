@@ -31,6 +31,7 @@ fn a_renamed_directory_takes_the_closed_and_open_files_of_another_node() {
         );
         there.run("write('tmp/shard')");
         fs::rename(here.join("tmp"), here.join("step")).unwrap();
+        node.flush();
         assert_eq!(node.object("step/shard").unwrap(), b"saved");
         there.run("log.write(b'2'); log.close()");
         there.end();
@@ -95,12 +96,14 @@ fn a_conflict_copy_that_is_replaced_gets_a_conflict_copy() {
     there.run("os.fsync(log)");
     eventually("the conflict is found", PATIENCE, || copies().len() == 1);
     let first = copies().remove(0);
+    node.flush();
     node.world.put_bytes(&format!("x/tmp/{first}"), b"another");
     there.run("log.write(b'2')");
     there.send("log.close()");
     there.answer();
     there.end();
     eventually("both are kept", PATIENCE, || copies().len() == 2);
+    node.flush();
     let stored = copies().into_iter();
     let stored: Vec<_> = stored
         .map(|name| node.object(&format!("tmp/{name}")).unwrap())
@@ -122,20 +125,19 @@ fn a_file_is_found_as_soon_as_another_node_has_closed_it() {
 }
 
 #[test]
-fn a_file_that_cannot_be_uploaded_keeps_its_directory_in_place() {
+fn a_file_that_cannot_be_uploaded_follows_its_directory() {
     let (node, here, mut there) = start("back");
     let refusal = node.refuse_uploads("tmp/shard");
     there.run("write('tmp/shard')");
     there.end();
-    assert!(!here.join("tmp/shard").exists());
-    fs::rename(here.join("tmp"), here.join("step")).unwrap_err();
-    refusal.lift();
+    assert!(refusal.wait_for_hits(1, PATIENCE));
     fs::rename(here.join("tmp"), here.join("step")).unwrap();
-    assert_eq!(node.object("step/shard").unwrap(), b"saved");
+    assert_eq!(fs::read(here.join("step/shard")).unwrap(), b"saved");
+    node.await_object("step/shard", b"saved");
 }
 
 #[test]
-fn a_rename_waits_for_the_replicas_of_a_lost_node() {
+fn the_files_of_a_lost_node_follow_their_directory() {
     let (mut node, here, there) = start("back");
     there.end();
     let refusal = node.refuse_uploads("tmp/shard");
@@ -150,7 +152,8 @@ fn a_rename_waits_for_the_replicas_of_a_lost_node() {
     };
     let other = node.attach(&other).unwrap();
     fs::rename(other.join("tmp"), other.join("step")).unwrap();
-    assert_eq!(node.object("step/shard").unwrap(), b"saved");
+    node.await_object("step/shard", b"saved");
+    assert_eq!(node.object("tmp/shard"), None);
 }
 
 #[test]
@@ -167,16 +170,22 @@ fn the_old_checkpoint_stays_until_the_store_has_the_new_one_or_refuses_it() {
         .world
         .server
         .inject(Fault::new(Effect::Hold).on(Op::Put).below("x/step2"));
-    there.send(&rotate("step1", "step2"));
+    there.run(&rotate("step1", "step2"));
+    // The deletion would have been sent with this later file.
+    there.run("write('later')");
+    node.await_object("later", b"saved");
     assert!(held.wait_for_hits(1, PATIENCE) && node.object("step1").is_some());
     held.lift();
-    there.answer();
+    node.flush();
     assert_eq!(
         ["step1", "step2"].map(|key| node.object(key).is_some()),
         [false, true]
     );
     let refusal = node.refuse_uploads("step3");
     there.run(&rotate("step2", "step3"));
+    eventually("the old one is deleted", PATIENCE, || {
+        node.object("step2").is_none()
+    });
     refusal.lift();
     there.end();
     node.await_object("step3", b"saved");

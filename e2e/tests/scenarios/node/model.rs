@@ -120,7 +120,12 @@ impl Bed for Cluster {
     }
 
     fn is_clean(&self) -> bool {
-        self.node.is_clean()
+        let is_clean = self.node.is_clean();
+        if is_clean && self.mode == Mode::Back {
+            // Deletions and renames have no dirty file.
+            self.node.flush();
+        }
+        is_clean
     }
 
     fn is_usable(&self) -> bool {

@@ -261,8 +261,11 @@ fn a_node_that_wakes_from_a_hang_spares_what_was_written_in_the_renamed_director
     let is_newer = || world.stored("e/f").is_some_and(|it| it == b"newer");
     eventually("the newer version is stored", RECOVERY, is_newer);
     signal_first_node(Signal::CONT);
-    eventually("the first node has uploaded", RECOVERY, || {
-        !is_newer() || names(&there.join("e")).len() == 2
+    eventually("the first node has given its version up", RECOVERY, || {
+        let kept = ["pending", "dirty"].map(|it| cluster.join("worker-0/cache").join(it));
+        kept.iter()
+            .all(|dir| !dir.exists() || names(dir).is_empty())
     });
-    assert_eq!(contents(&there.join("e")), ["newer", "first"]);
+    assert!(is_newer());
+    assert_eq!(contents(&there.join("e")), ["newer"]);
 }

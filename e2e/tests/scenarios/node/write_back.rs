@@ -125,6 +125,13 @@ impl Node {
         })
     }
 
+    /// Waits until the store has what the tree has.
+    pub(super) fn flush(&self) {
+        let namespace = forebay_vfs::Namespace::uncached(self.master.clone());
+        let flush = namespace.flush(forebay_types::Ino::ROOT, None);
+        self.runtime.block_on(flush).unwrap();
+    }
+
     pub(super) fn await_clean(&self) {
         eventually("no worker has dirty files", RECOVERY, || self.is_clean());
     }
@@ -176,7 +183,13 @@ fn another_worker_stores_the_files_of_a_lost_node() {
     assert_eq!(node.object("_SUCCESS"), None);
     slow.lift();
 
-    // The next pod starts when it can see everything, although the mount is never synced.
+    node.await_object("_SUCCESS", b"");
+    node.await_object("log", b"synced");
+    eventually("the holder is done", RECOVERY, || {
+        node.gauge(1, "dirty_files") == 0
+    });
+
+    // The next pod sees everything, although the mount is never synced.
     let socket = node.world.dir.path().join("pg/w1.sock");
     let volume = Volume {
         writable: true,
@@ -184,9 +197,6 @@ fn another_worker_stores_the_files_of_a_lost_node() {
         ..node.volume("2", "/ns/x")
     };
     let at = node.attach(&volume).unwrap();
-    node.runtime
-        .block_on(node.host.clone().await_writers(pod_of("2")))
-        .unwrap();
     assert_eq!(names(&at), ["_SUCCESS", "latest", "log", "model"]);
     assert_eq!(fs::metadata(at.join("model")).unwrap().mode(), 0o100_600);
     assert!(node.object("model").unwrap() == b"weights".repeat(3_000_000));
@@ -201,6 +211,7 @@ fn another_worker_stores_the_files_of_a_lost_node() {
     );
     let _worker = node.restart_worker(0);
     node.await_clean();
+    node.flush();
     assert_eq!(names(&at), ["_SUCCESS", "latest", "log"]);
     assert_eq!(
         (node.object("model"), node.object("latest").unwrap()),
@@ -260,13 +271,14 @@ fn what_was_synced_survives_a_lost_node_and_a_power_cut_of_its_holder() {
 }
 
 #[test]
-fn another_node_sees_a_file_when_the_store_has_it() {
+fn another_node_sees_a_file_when_it_is_closed() {
     for mode in ["through", "back"] {
         let node = Node::in_cluster(1, 2);
         let here = writable_volume(&node, mode);
         let there = node.attach(&volume_at(&node, 1)).unwrap();
         node.await_workers();
         let mut program = Program::start(&here);
+        let _refusal = (mode == "back").then(|| node.refuse_uploads(""));
         for text in ["first", "second"] {
             // The other node caches what it sees, and the mount is never synced.
             let before = fs::read_to_string(there.join("file")).ok();
@@ -278,7 +290,10 @@ fn another_node_sees_a_file_when_the_store_has_it() {
             eventually("the other node sees it", PATIENCE, || {
                 fs::read_to_string(there.join("file")).is_ok_and(|found| found == text)
             });
-            assert_eq!(node.object("file").unwrap(), text.as_bytes());
+            assert_eq!(
+                node.object("file"),
+                (mode == "through").then(|| text.into())
+            );
         }
     }
 }
@@ -305,7 +320,7 @@ fn a_node_that_was_taken_for_lost_writes_on_without_a_conflict() {
 fn a_holder_that_its_origin_has_overtaken_keeps_no_conflict_copy() {
     let (node, at) = start_with(&SOON);
     let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
-    program.run("write('latest', b'1')");
+    program.run("latest = open('latest', 'wb', 0); latest.write(b'1'); os.fsync(latest)");
     node.signal_worker(0, Signal::STOP);
     let is_logged = |text| {
         let log = fs::read_to_string(&node.worker(1).log).unwrap();
@@ -319,7 +334,7 @@ fn a_holder_that_its_origin_has_overtaken_keeps_no_conflict_copy() {
     refusal.lift();
     assert!(slow.wait_for_hits(1, RECOVERY));
     node.signal_worker(0, Signal::CONT);
-    program.run("write('latest', b'2')");
+    program.run("os.pwrite(latest.fileno(), b'2', 0); latest.close()");
     node.await_object("latest", b"2");
     slow.lift();
     eventually("the holder gives up", PATIENCE, || {

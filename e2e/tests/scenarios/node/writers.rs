@@ -206,7 +206,9 @@ fn a_late_close_does_not_save_what_the_next_writer_has_begun() {
             .unwrap();
         node.runtime.block_on(second.write(0, b"half")).unwrap();
         late.block_on(close).unwrap();
-        node.runtime.block_on(desk.volume.flush());
+        node.runtime
+            .block_on(desk.volume.flush(forebay_types::Ino::ROOT))
+            .unwrap();
         assert_eq!(node.object("file").unwrap(), b"whole", "{mode}");
     }
 }

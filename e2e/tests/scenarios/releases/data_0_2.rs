@@ -3,7 +3,7 @@
 use super::{
     PATIENCE,
     archive::{pack, revive},
-    assert_at_floor, assert_stored, command, crash, kill, local_master, masters, run,
+    assert_level, assert_stored, command, crash, kill, local_master, masters, run,
     start_playground,
     tree::{self, SHOWN},
 };
@@ -22,6 +22,7 @@ use forebay_testkit::{
     process::{Forebay, Local, Running},
     s3::{Backend as _, Effect, Fault, Op},
 };
+use forebay_types::Level;
 use rustix::{
     fs::{AtFlags, CWD, StatxFlags, XattrFlags, getxattr, setxattr, statx},
     process::Signal,
@@ -162,7 +163,7 @@ fn dirty_guarded_unsent_and_scratch_files_of_a_killed_mount_are_whole() {
     world.fs(&["retry"], "through");
     assert_stored(&world, "through/unsent", b"refused by the store");
 
-    assert_at_floor(&local_master(&world));
+    assert_level(&local_master(&world), Level::OUTBOX);
     assert!(local.stop().unwrap().success());
 }
 

@@ -2,7 +2,7 @@
 
 use super::{
     archive::{pack, revive},
-    assert_at_floor, assert_stored,
+    assert_level, assert_stored,
     data_0_2::local,
     features::{self, Release},
     local_master, run,
@@ -12,6 +12,7 @@ use crate::{
     write_faults::fail_to_write,
 };
 use forebay_testkit::s3::{Effect, Fault, Op};
+use forebay_types::Level;
 use std::fs;
 
 const RELEASE: Release = Release {
@@ -75,7 +76,7 @@ fn dirty_unsent_and_scratch_files_at_level_0_are_whole_and_the_level_rises() {
     let identity = fs::read_to_string(world.dir.path().join("state/master/forebay.json")).unwrap();
     assert!(identity.contains(r#""format":1"#), "{identity}");
     let local = local(&world);
-    assert_at_floor(&local_master(&world));
+    assert_level(&local_master(&world), Level::OUTBOX);
     assert_stored(&world, "back/dirty", b"closed, and not uploaded");
     assert_stored(&world, "back/later", b"not uploaded");
     assert!(fs::read(world.at("scratch/file")).unwrap() == content("ab"));

@@ -5,7 +5,7 @@
 use super::{
     PATIENCE,
     archive::{pack_as, revive},
-    assert_at_floor, assert_stored,
+    assert_level, assert_stored,
     bucket::{self, OBJECTS},
     command, crash, local_master, masters, run,
     tree::{self, SHOWN},
@@ -18,6 +18,7 @@ use forebay_testkit::{
     process::{Local, Playground},
     s3::{Effect, Fault, FaultHandle, Op, synthetic},
 };
+use forebay_types::Level;
 use serde_json::Value;
 use std::{fs, path::Path};
 
@@ -264,8 +265,8 @@ impl Recorded {
     }
 
     /// Checks what the masters have stored, and lets the move finish.
-    fn assert_metadata(&mut self, masters: &str) {
-        assert_at_floor(masters);
+    fn assert_metadata(&mut self, masters: &str, level: Level) {
+        assert_level(masters, level);
         assert_usage(&self.world, masters);
         tree::assert_as_recorded(&self.world, masters);
         for (name, rule) in RULES {
@@ -349,7 +350,7 @@ pub(super) fn a_killed_mount_keeps_its_data_and_finishes_its_move(release: Relea
     let local = start_local(&recorded.world);
     let master = local_master(&recorded.world);
     assert_locked(&local.mount_point);
-    recorded.assert_metadata(&master);
+    recorded.assert_metadata(&master, Level::OUTBOX);
     assert_moved(&recorded.world, &local.mount_point);
     recorded.assert_contents(&local.mount_point);
     assert!(local.stop().unwrap().success());
@@ -365,7 +366,7 @@ pub(super) fn a_crashed_cluster_keeps_its_data_and_finishes_its_move(release: Re
     let playground = start_cluster(&recorded.world, "cluster", &CLUSTER);
     let root = playground.mount_points()[0];
     assert_locked(root);
-    recorded.assert_metadata(&masters(&playground));
+    recorded.assert_metadata(&masters(&playground), Level::FLOOR);
     assert_moved(&recorded.world, root);
     recorded.assert_contents(root);
     assert!(playground.stop().unwrap().success());
@@ -381,7 +382,7 @@ pub(super) fn a_restored_backup_keeps_its_metadata_and_finishes_its_move(release
     program.run("flock(fd, LOCK_EX | LOCK_NB)");
     program.end();
     let (masters, root) = (masters(&playground), playground.mount_points()[0]);
-    recorded.assert_metadata(&masters);
+    recorded.assert_metadata(&masters, Level::FLOOR);
     // A restored move copies, but deletes only after a release.
     run(&masters, "fs move /moving");
     assert_eq!(

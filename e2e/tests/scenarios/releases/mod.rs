@@ -49,11 +49,11 @@ pub(crate) fn run(masters: &str, words: &str) -> String {
     command(masters, words).output().unwrap()
 }
 
-/// The first leader has raised the feature level.
+/// The first leader raises the feature level to the floor, and `forebay local` to what `write=back` needs.
 #[track_caller]
-fn assert_at_floor(masters: &str) {
+fn assert_level(masters: &str, level: Level) {
     let report = run(masters, "upgrade status");
-    let raised = format!("feature level {} of", Level::FLOOR);
+    let raised = format!("feature level {level} of");
     assert!(report.contains(&raised), "{report}");
 }
 

@@ -183,6 +183,7 @@ fn names_and_directories_change_in_the_store_too() {
         fs::write(at("a/final"), "old").unwrap();
         fs::rename(at("a/b/tmp"), at("a/final")).unwrap();
         store.assert_has("a/final", "content");
+        store.flush();
         assert_eq!(store.get("a/b/tmp"), None);
         assert_eq!(fs::read(at("a/final")).unwrap(), b"content");
         fs::write(at("a/other"), "other").unwrap();
@@ -200,6 +201,7 @@ fn names_and_directories_change_in_the_store_too() {
         let mut open = OpenOptions::new();
         let mut open = open.read(true).append(true).open(at("a/other")).unwrap();
         fs::remove_file(at("a/other")).unwrap();
+        store.flush();
         assert!(!at("a/other").exists() && store.get("a/other").is_none());
         open.write_all(b" bytes").unwrap();
         let mut text = [0; 11];
@@ -208,7 +210,8 @@ fn names_and_directories_change_in_the_store_too() {
         drop(open);
         fs::remove_dir_all(at("a")).unwrap();
         assert_eq!(fs::read_dir(at("")).unwrap().count(), 0);
-        assert_eq!(store.get("a/other"), None);
+        store.flush();
+        assert_eq!(store.keys(), [""; 0]);
     }
 }
 
@@ -241,6 +244,7 @@ fn directories_are_renamed_with_everything_below() {
         assert!(!at("tmp").exists() && at("final/in/empty").is_dir());
         store.assert_has("final/model", noise(1, 20 << 20));
         assert!(fs::read(at("final/model")).unwrap() == noise(1, 20 << 20));
+        store.flush();
         assert_eq!(store.get("tmp/model"), None);
         // It is still written.
         log.write_all(b", after").unwrap();

@@ -1,28 +1,22 @@
 //! Write leases: which volumes have unpublished files in a directory (decision 66).
 //!
 //! A volume gets a lease with the key of a file, and reports once a second what it still needs. Leases are not in the
-//! journal. For dirty files whose holder is silent, or unknown to a new leader, the heartbeats of the workers stand in.
+//! journal.
 
 mod table;
 
 use super::key_locks::{KeyGuard, KeyLocks, Subtree};
 use crate::{
     error::{Error, Result},
-    ports::{Journal, Workers},
+    ports::Journal,
     start::Start,
 };
 use forebay_meta::Meta;
-use forebay_proto::v1::{
-    DirtyFiles, HoldRequest, HoldResponse, LeaseRequest, LeasedDirectory, RecallState,
-};
+use forebay_proto::v1::{HoldRequest, HoldResponse, LeaseRequest, LeasedDirectory, RecallState};
 use forebay_service::Shutdown;
-use forebay_types::{Code, Ino, MountId, Name};
+use forebay_types::{Code, Ino, MountId};
 use parking_lot::Mutex;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use table::Table;
 use tokio::{
     sync::Notify,
@@ -35,8 +29,6 @@ const POLL: Duration = Duration::from_secs(1);
 const SILENCE: Duration = Duration::from_secs(3);
 /// How long a call waits for uploads before its client has to repeat it.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How long the workers may take to upload the files of a lost holder. After that, renames fail at once.
-const TAKEOVER: Duration = Duration::from_mins(1);
 const TICK: Duration = Duration::from_millis(250);
 /// Most directories with leases, and most holders.
 const MAX_LEASES: usize = 100_000;
@@ -44,7 +36,6 @@ const MAX_LEASES: usize = 100_000;
 pub struct Leases {
     meta: Arc<Meta>,
     journal: Arc<dyn Journal>,
-    workers: Arc<dyn Workers>,
     table: Mutex<Table>,
     /// A holder has answered, or was lost.
     answered: Notify,
@@ -52,10 +43,7 @@ pub struct Leases {
     closed: Arc<KeyLocks>,
     /// A holder cannot answer a recall while an overlapping one keeps its files waiting.
     order: Arc<KeyLocks>,
-    /// By mount, when a holder was last lost, and whether the workers have reported since.
-    lost_ns: Mutex<BTreeMap<MountId, (i64, bool)>>,
-    /// The start of a term that has a predecessor.
-    unknown_ns: Option<i64>,
+    has_predecessor: bool,
     /// Holders need [`SILENCE`] from then on to find this leader.
     started: Instant,
     shutdown: Shutdown,
@@ -85,7 +73,7 @@ pub(crate) struct Taken {
 fn waiting() -> Error {
     Error::new(
         Code::Renaming,
-        "other nodes are still uploading files of the directory",
+        "other nodes are still saving files of the directory",
     )
 }
 
@@ -100,14 +88,12 @@ impl Leases {
         let leases = Arc::new(Leases {
             meta: start.meta.clone(),
             journal: start.journal.clone(),
-            workers: start.workers.clone(),
             table: Mutex::new(table),
             answered: Notify::new(),
             closed: Arc::default(),
             order: Arc::default(),
-            lost_ns: Mutex::default(),
             started: Instant::now(),
-            unknown_ns: start.has_predecessor.then_some(now_ns),
+            has_predecessor: start.has_predecessor,
             shutdown: start.shutdown.clone(),
         });
         start.journal.announce(LeasedDirectory::default());
@@ -136,15 +122,7 @@ impl Leases {
             .iter()
             .filter(|(_, holder)| holder.seen.elapsed() > SILENCE);
         for id in silent.map(|(id, _)| *id).collect::<Vec<_>>() {
-            for (mount, _) in table
-                .release(id, |_, _| true)
-                .into_iter()
-                .filter_map(|dir| self.subtree(dir))
-            {
-                self.lost_ns
-                    .lock()
-                    .insert(mount, (self.journal.now_ns(), false));
-            }
+            table.release(id, |_, _| true);
             table.holders.remove(&id);
             self.answered.notify_waiters();
         }
@@ -263,8 +241,8 @@ impl Leases {
         }
     }
 
-    fn ask(self: &Arc<Self>, dirs: &[Ino], name: &[u8], except: u64) -> Asked {
-        let (id, holders) = self.table.lock().recall(dirs, name, except);
+    fn ask(self: &Arc<Self>, dirs: &[Ino], except: u64) -> Asked {
+        let (id, holders) = self.table.lock().recall(dirs, except);
         Asked {
             leases: self.clone(),
             id,
@@ -272,31 +250,13 @@ impl Leases {
         }
     }
 
-    /// Has the other holders of a directory publish a file. Returns whether the tree has it then.
-    pub async fn await_file(self: &Arc<Self>, dir: Ino, name: &Name, except: u64) -> Result<bool> {
-        // Links are never dirty.
-        let may_be_dirty = self
-            .subtree(dir)
-            .is_some_and(|(mount, _)| self.has_dirty_files(mount))
-            && !name.as_bytes().ends_with(Name::LINK_SUFFIX);
-        if may_be_dirty && self.meta.lookup(dir, name)?.is_none() {
-            timeout(
-                PATIENCE,
-                self.ask(&[dir], name.as_bytes(), except).answers(),
-            )
-            .await
-            .map_err(|_| waiting())?;
-        }
-        Ok(self.meta.lookup(dir, name)?.is_some())
-    }
-
-    /// Has all holders other than `except` publish their dirty files below the directories. To be called before keys are locked.
+    /// Has all holders other than `except` stop publishing below the directories. To be called before keys are locked.
     /// `Renaming`: that takes longer. `NotEmpty`: a program writes in the one that is removed.
     pub(super) async fn recall(self: &Arc<Self>, taken: Taken, except: u64) -> Result<Recalled> {
         let find = || [taken.moved, taken.removed].map(|dir| self.subtree(dir?));
         let found = find();
         let subtrees: Vec<_> = found.iter().flatten().cloned().collect();
-        if self.unknown_ns.is_some()
+        if self.has_predecessor
             && subtrees
                 .iter()
                 .any(|(mount, _)| self.has_dirty_files(*mount))
@@ -316,11 +276,8 @@ impl Leases {
                         mount == subtree.0 && prefix.starts_with(&subtree.1)
                     })
                 });
-                let asked = self.ask(&dirs, b"", except);
+                let asked = self.ask(&dirs, except);
                 for answer in asked.answers().await {
-                    if !answer.error.is_empty() {
-                        return Err(stuck());
-                    }
                     if answer.is_writing && found[1].as_ref() == Some(subtree) {
                         return Err(Error::new(
                             Code::NotEmpty,
@@ -328,7 +285,6 @@ impl Leases {
                         ));
                     }
                 }
-                self.await_unheld(subtree).await?;
                 all.push(asked);
             }
             Ok((all, order))
@@ -352,49 +308,6 @@ impl Leases {
     pub(super) fn close_also(&self, recalled: &mut Recalled, subtrees: Vec<Subtree>) {
         recalled.closed.push(self.closed.block(subtrees));
     }
-
-    /// Waits for the dirty files in a subtree that may have no holder.
-    async fn await_unheld(&self, (mount, prefix): &Subtree) -> Result<()> {
-        let lost = self.lost_ns.lock().get(mount).copied();
-        let Some((before_ns, is_reported)) = lost
-            .or(self.unknown_ns.map(|ns| (ns, false)))
-            .filter(|_| self.has_dirty_files(*mount))
-        else {
-            return Ok(());
-        };
-        let is_overdue = || self.journal.now_ns() - before_ns > TAKEOVER.as_nanos() as i64;
-        if !is_reported && !is_overdue() {
-            self.workers.reported().await;
-            let mut all = self.lost_ns.lock();
-            let known = all.entry(*mount).or_insert((before_ns, true));
-            known.1 |= known.0 == before_ns;
-        }
-        // A holder may close a file before it has found the leader.
-        let is_meant = |dirty: &DirtyFiles| {
-            dirty.oldest_ns <= before_ns + SILENCE.as_nanos() as i64
-                && (dirty.prefix.starts_with(prefix)
-                    || dirty.is_summary && prefix.starts_with(&dirty.prefix))
-        };
-        let mut is_fresh = false;
-        while let Some(dirty) =
-            DirtyFiles::total(self.workers.dirty(*mount).into_iter().filter(is_meant))
-        {
-            if is_fresh && (dirty.failed > 0 || is_overdue()) {
-                return Err(stuck());
-            }
-            self.workers.reported().await;
-            is_fresh = true;
-        }
-        Ok(())
-    }
-}
-
-/// Without names, which the caller may not be allowed to know.
-fn stuck() -> Error {
-    Error::new(
-        Code::Unconfirmed,
-        "another node has files in the directory that it cannot upload: see 'forebay fs problems'",
-    )
 }
 
 impl Asked {
@@ -409,7 +322,7 @@ impl Asked {
                     .iter()
                     .filter_map(|id| Some(&table.holders.get(id)?.recalls.get(&self.id)?.1));
                 if states.clone().all(|state| state.is_answered) {
-                    return states.cloned().collect();
+                    return states.copied().collect();
                 }
             }
             answered.await;

@@ -76,12 +76,7 @@ impl Table {
     }
 
     /// Asks the holders of directories, other than `except`. Returns the id of the recall, and whom it concerns.
-    pub(super) fn recall(
-        &mut self,
-        dirs: &[Ino],
-        name: &[u8],
-        except: u64,
-    ) -> (u64, BTreeSet<u64>) {
+    pub(super) fn recall(&mut self, dirs: &[Ino], except: u64) -> (u64, BTreeSet<u64>) {
         self.last_recall += 1;
         let (id, mut asked) = (self.last_recall, BTreeSet::new());
         for dir in dirs {
@@ -100,7 +95,6 @@ impl Table {
                         Recall {
                             id,
                             dirs: Vec::new(),
-                            name: name.to_vec().into(),
                         },
                         RecallState::default(),
                     )

@@ -50,7 +50,7 @@ fn changed(key: &[u8]) -> Error {
 }
 
 /// Copies bypass the cache, so they need no inode.
-fn reference(mount: MountId, key: &[u8], version: Fingerprint) -> FileRef {
+pub(super) fn reference(mount: MountId, key: &[u8], version: Fingerprint) -> FileRef {
     FileRef::new(
         FileId {
             ino: Ino(0),

@@ -3,6 +3,7 @@
 mod backups;
 mod directories;
 mod files;
+mod follow;
 mod marks;
 mod parts;
 mod proof;

@@ -45,8 +45,7 @@ impl Objects {
 
         let object = local_put::Object {
             is_new: new.condition.is_absent,
-            replaces: precondition(&new.condition, prepared.present.clone().map(Into::into))?
-                .map(Into::into),
+            replaces: precondition(&new.condition, &prepared)?.map(Into::into),
             mark: new.mark(),
             headers: new.headers,
         };

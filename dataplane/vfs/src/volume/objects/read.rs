@@ -140,10 +140,7 @@ impl Objects {
         let (found, file) = self.volume.namespace().keeping_file(ask).await?;
         let object = found.attr.map(|attr| Object {
             attr: attr.into(),
-            etag: file.map_or_else(
-                || EMPTY_ETAG.to_owned(),
-                |file| object::etag(&file.fingerprint),
-            ),
+            etag: file.map_or_else(|| EMPTY_ETAG.to_owned(), |file| object::etag_of(&file)),
             headers: None,
         });
         Ok((object, found.is_strict))
@@ -173,11 +170,7 @@ impl Objects {
         let mut etag = EMPTY_ETAG.to_owned();
         if attr.kind == FileKind::File {
             let file = namespace.file_ref(attr.ino, false).await;
-            etag = object::etag(
-                &file
-                    .map_err(|error| vfs.vanished(attr.ino, error))?
-                    .fingerprint,
-            );
+            etag = object::etag_of(&file.map_err(|error| vfs.vanished(attr.ino, error))?);
         }
         let mut found = Object {
             attr,

@@ -1,0 +1,34 @@
+//! `forebay fs flush`.
+
+use crate::{cluster::Target, failure::Failure};
+use forebay_types::FileKind;
+use std::{pin::pin, time::Duration};
+use tokio::time::timeout;
+
+/// After this time, it says what it waits for.
+const QUIET: Duration = Duration::from_secs(2);
+
+pub(super) async fn run(target: &Target) -> Result<(), Failure> {
+    let found = target.resolve().await?;
+    let namespace = target.namespace();
+    let mut flushed = pin!(async {
+        if found.attr.kind == FileKind::Directory {
+            namespace.flush(found.attr.ino, None).await
+        } else {
+            namespace.flush(found.parent, found.name.as_ref()).await
+        }
+    });
+    let flushed = if let Ok(flushed) = timeout(QUIET, &mut flushed).await {
+        flushed
+    } else {
+        eprintln!("waiting for the under store to get {}", target.shown());
+        flushed.await
+    };
+    flushed.map_err(|error| {
+        let path = target.shown();
+        Failure::run(format!(
+            "{path}: {}: see 'forebay fs problems'",
+            error.message
+        ))
+    })
+}

@@ -1,0 +1,283 @@
+//! Publishes drafts whose bytes workers have: those of scratch mounts, and held files. The masters detect conflicts.
+
+use super::{
+    dirty::Durability,
+    disk::{failed, sync},
+    file::{Draft, State},
+    guard::{Changing, Turn},
+    progress::{Event, Revision},
+};
+use crate::vfs::Vfs;
+use forebay_client::{DraftRecord, Hold, Result, Upload};
+use forebay_types::{AccessChange, Code, FileRef, Fingerprint, Ino, PAGE_SIZE, SCRATCH_PREFIX};
+use std::{
+    fs::File,
+    os::unix::fs::{FileExt as _, MetadataExt as _},
+    sync::Arc,
+};
+
+impl Draft {
+    /// The file with the content `written`, if an attempt without an answer or a predecessor of this process has published it.
+    async fn published_before(
+        &self,
+        record: &DraftRecord,
+        written: &Arc<File>,
+    ) -> Result<Option<FileRef>> {
+        let Some((dir, name)) = &record.place else {
+            return Ok(None);
+        };
+        let ours = written
+            .metadata()
+            .map_err(|error| failed("publish", &error))?;
+        let found = self.context.vfs.lookup(*dir, name).await?.value;
+        let Some(found) =
+            found.filter(|found| (found.serial, found.size) == (record.attr.serial, ours.len()))
+        else {
+            return Ok(None);
+        };
+        let found = self
+            .context
+            .vfs
+            .namespace()
+            .file_ref(found.ino, true)
+            .await?;
+        if found.size() > 0 {
+            let worker = self.context.worker()?;
+            let opened = match worker.open(&found).await {
+                // A power cut has damaged it.
+                Err(error) if matches!(error.code, Code::Corrupt | Code::Stale) => return Ok(None),
+                opened => opened?,
+            };
+            worker.release(opened.lease);
+            let theirs = opened.file.metadata();
+            let is_same =
+                theirs.is_ok_and(|theirs| (theirs.dev(), theirs.ino()) == (ours.dev(), ours.ino()));
+            // A copy may have been published.
+            if !(is_same
+                || (opened.whole && has_same_bytes(opened.file, written.clone(), ours.len()).await))
+            {
+                return Ok(None);
+            }
+        }
+        Ok(Some(found))
+    }
+
+    /// Makes what was published last survive a power cut.
+    pub(crate) async fn sync_published(&self) -> Result<()> {
+        let vfs = &self.context.vfs;
+        let file = vfs.namespace().file_ref(self.ino(), true).await?;
+        vfs.sync_scratch(&file).await
+    }
+}
+
+impl Turn<'_> {
+    /// Publishes a revision, and returns its inode. After a conflict, `record` has another name.
+    pub(super) async fn publish_scratch(
+        &self,
+        record: &mut DraftRecord,
+        mut written: Arc<File>,
+        revision: Revision,
+    ) -> Result<Ino> {
+        if self.is_safe() && self.state.lock().has(&written) {
+            // A program that has outlived its mount may still write to a scratch file that was recovered as dirty.
+            written = self.copy_of(&written).await?;
+        }
+        {
+            let mut state = self.edit();
+            if state.has(&written) {
+                state.apply(Event::Froze);
+            }
+            state.record.maybe_stored = true;
+        }
+        let earlier = if record.maybe_stored {
+            self.published_before(record, &written)
+                .await?
+                .map(|it| it.fingerprint)
+        } else {
+            None
+        };
+        let replaces = earlier.clone().or_else(|| record.stored.clone());
+        let content = if let Some(content) = earlier {
+            content
+        } else {
+            let to = Upload {
+                mount: record.mount,
+                key: record.key.clone(),
+                replaces: replaces.clone(),
+                is_streamed: false,
+                edits: None,
+                access: AccessChange::default(),
+            };
+            self.context.worker()?.upload(written.clone(), to).await?
+        };
+        let ino = self.publish_or_beside(record, &content, replaces).await?;
+        self.edit().set_published(content, revision);
+        Ok(ino)
+    }
+
+    /// Has the workers hold a revision that nobody changes any more. `None`: it has to be uploaded.
+    pub(super) async fn offer(&self, file: &Arc<File>, revision: Revision) -> Result<Option<Hold>> {
+        // The masters may not know its directory, but the under store knows its key.
+        let era = self.context.vfs.namespace().lost_below();
+        if era != Ino(0) && self.is_stray(era) {
+            return Ok(None);
+        }
+        let reporting = self.reporting.lock().await;
+        let chosen = |_: &State| Some((file.clone(), revision));
+        let hold = self.keep(Durability::Crash, &reporting, chosen).await?;
+        let mut state = self.edit();
+        if let Some(dirty) = &mut state.dirty {
+            dirty.is_offered = hold.is_some();
+        }
+        if hold.is_some() && state.has(file) {
+            state.apply(Event::Froze);
+        }
+        Ok(hold)
+    }
+
+    /// Publishes such a revision, and returns its inode. After a conflict, `record` has another name.
+    pub(super) async fn publish_held(
+        &self,
+        record: &mut DraftRecord,
+        (file, revision): (Arc<File>, Revision),
+        hold: Hold,
+    ) -> Result<Ino> {
+        // A successor must not write into what the masters have.
+        self.report().await;
+        if let Some(found) = self.own_version(record, hold).await? {
+            record.attr.ino = found.id.ino;
+            record.stored = Some(found.fingerprint);
+            let mut state = self.edit();
+            state.record.attr.ino = found.id.ino;
+            state.set_base(record.stored.clone());
+        }
+        let size = file
+            .metadata()
+            .map_err(|error| failed("publish", &error))?
+            .len();
+        let content = hold.content.fingerprint(size);
+        self.edit().unanswered = Some(file);
+        let published = self
+            .publish_or_beside(record, &content, record.stored.clone())
+            .await;
+        let mut state = self.edit();
+        let ino = match published {
+            Err(error) if error.code.is_transient() => return Err(error),
+            // A predecessor has published it, and another writer has replaced it since.
+            Err(error) if error.code == Code::Stale => Ok(record.attr.ino),
+            published => published,
+        };
+        state.unanswered = None;
+        let ino = ino?;
+        state.needs_store = !hold.is_safe;
+        state.set_published(content, revision);
+        Ok(ino)
+    }
+
+    /// An earlier version of this draft that has its name without its knowledge.
+    async fn own_version(&self, record: &DraftRecord, hold: Hold) -> Result<Option<FileRef>> {
+        let (unanswered, replicated_ns) = {
+            let state = self.state.lock();
+            (state.unanswered.clone(), state.replicated_mtime_ns)
+        };
+        if let Some(earlier) = unanswered {
+            return self.published_before(record, &earlier).await;
+        }
+        // A holder that has stored a replica takes no later one.
+        let may_be_stored = !hold.is_safe && replicated_ns.is_some();
+        let Some((dir, name)) = record.place.as_ref().filter(|_| may_be_stored) else {
+            return Ok(None);
+        };
+        let namespace = self.context.vfs.namespace();
+        namespace.catch_up().await?;
+        match namespace.lookup(*dir, name).await?.value {
+            Some(it) if it.serial == record.attr.serial && Some(it.mtime_ns) == replicated_ns => {
+                namespace.file_ref(it.ino, true).await.map(Some)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    async fn publish_or_beside(
+        &self,
+        record: &mut DraftRecord,
+        content: &Fingerprint,
+        replaces: Option<Fingerprint>,
+    ) -> Result<Ino> {
+        let without_key = |record: &DraftRecord| DraftRecord {
+            key: if record.is_scratch() {
+                record.key.clone()
+            } else {
+                SCRATCH_PREFIX.into()
+            },
+            ..record.clone()
+        };
+        let conflict = match self
+            .publish(&without_key(record), content.clone(), replaces, 0)
+            .await
+        {
+            Err(error) if error.code == Code::AlreadyExists => error,
+            published => return published,
+        };
+        let beside = record.beside(self.is_in_table().await).ok_or(conflict)?;
+        let ino = self
+            .publish(&without_key(&beside), content.clone(), None, 0)
+            .await?;
+        self.set_conflict(record, beside);
+        Ok(ino)
+    }
+}
+
+impl State {
+    fn set_published(&mut self, content: Fingerprint, revision: Revision) {
+        self.set_base(Some(content));
+        self.record.maybe_stored = false;
+        self.apply(Event::Uploaded(revision));
+    }
+}
+
+impl Changing<'_> {
+    /// Waits until the under store has what was published, if only that makes it safe.
+    pub(crate) async fn await_store(self) -> Result<()> {
+        let needs_store = self.state.lock().needs_store;
+        if let Some((dir, name)) = self.place().filter(|_| needs_store) {
+            let vfs = &self.context.vfs;
+            vfs.outlast(dir, || vfs.namespace().flush(dir, Some(&name)))
+                .await?;
+            self.edit().needs_store = false;
+        }
+        Ok(())
+    }
+}
+
+impl Vfs {
+    /// Makes a scratch file or a held one survive a power cut, if this node has it. Does nothing for other files.
+    pub async fn sync_scratch(&self, file: &FileRef) -> Result<()> {
+        let Some(worker) = file.scratch_content().and(self.local_worker()) else {
+            return Ok(());
+        };
+        let opened = worker.open(file).await?;
+        worker.release(opened.lease);
+        sync(opened.file.clone()).await?;
+        if worker.sync_draft(opened.file).await? {
+            return Ok(());
+        }
+        let found = self.namespace().resolve_inode(file.id.ino).await?;
+        let flush = || self.namespace().flush(found.parent, found.name.as_ref());
+        self.outlast(found.parent, flush).await
+    }
+}
+
+/// Whether the first `size` bytes of two files can be read, and are equal.
+async fn has_same_bytes(one: Arc<File>, other: Arc<File>, size: u64) -> bool {
+    let compare = move || {
+        (0..size).step_by(PAGE_SIZE as usize).all(|offset| {
+            let [one, other] = [&one, &other].map(|file| {
+                let mut page = vec![0; PAGE_SIZE.min(size - offset) as usize];
+                file.read_exact_at(&mut page, offset).ok().map(|()| page)
+            });
+            one.is_some() && one == other
+        })
+    };
+    tokio::task::spawn_blocking(compare).await.unwrap_or(false)
+}
