@@ -4,7 +4,7 @@ use crate::{
     error::Result,
     same_bytes::has_same_bytes,
     under_store::{Depth, Object, UnderStore},
-    writer::{CopySource, Leftovers, Precondition, StoreWriter, writer_of},
+    writer::{CopySource, Precondition, writer_of},
 };
 use forebay_types::{Code, Fingerprint, escape::MARK};
 use futures::{
@@ -27,7 +27,7 @@ const LOOK: Duration = Duration::from_secs(2);
 /// Objects that are copied or deleted at the same time.
 const PARALLEL: usize = 32;
 
-/// Deletes a version of an object, which is an original if it comes with its copy. [`Code::Stale`]: it has changed, and stays.
+/// Deletes a marker, or a version of an object, which is an original if it comes with its copy. [`Code::Stale`]: it has changed, and stays.
 type Delete<'a> = &'a (dyn Fn(Object, Option<Object>) -> BoxFuture<'a, Result<()>> + Sync);
 
 /// An object that was copied to another key.
@@ -81,11 +81,11 @@ pub async fn rename_directory(
         (Some(Err(error)), _) if objects.is_empty() => return Err(error),
         (_, Ok(copies)) => copies,
         (_, Err(error)) => {
-            writer.remove_directory(to, Leftovers::Delete).await?;
+            delete(marker(to), None).await?;
             return Err(error);
         }
     };
-    if let Err(error) = delete_all(writer, from, &copies, delete).await {
+    if let Err(error) = delete_all(from, &copies, delete).await {
         tracing::warn!(%error, "a directory was renamed, and some of its files have the old names, too");
     }
     Ok(Some(copies))
@@ -99,7 +99,7 @@ async fn copy_all(
     to: &[u8],
     delete: Delete<'_>,
 ) -> Result<Vec<Copied>> {
-    let (writer, failed) = (&writer_of(store)?, &AtomicBool::new(false));
+    let failed = &AtomicBool::new(false);
     let copies = stream::iter(0..objects.len()).map(|at| async move {
         let object = &objects[at];
         if failed.load(Ordering::Relaxed) {
@@ -127,7 +127,7 @@ async fn copy_all(
     };
     // An earlier attempt may be about to delete the originals of its copies.
     for (Copied { copy, .. }, _) in made.into_iter().filter(|(_, is_new)| *is_new) {
-        delete_object(*writer, &copy, None, delete).await?;
+        delete(copy, None).await?;
     }
     Err(error)
 }
@@ -184,19 +184,13 @@ pub fn is_marker(object: &Object) -> bool {
     object.key.ends_with(b"/") && object.fingerprint.size == 0
 }
 
-/// Deletes an object or marker. [`Code::Stale`]: it has changed, and stays.
-async fn delete_object(
-    writer: &dyn StoreWriter,
-    object: &Object,
-    copy: Option<&Object>,
-    delete: Delete<'_>,
-) -> Result<()> {
-    if is_marker(object) {
-        return writer
-            .remove_directory(&object.key, Leftovers::Delete)
-            .await;
+fn marker(prefix: &[u8]) -> Object {
+    Object {
+        key: prefix.to_vec().into(),
+        fingerprint: Fingerprint::default(),
+        mtime_ns: 0,
+        access: None,
     }
-    delete(object.clone(), copy.cloned()).await
 }
 
 /// Whether an object has the content of another.
@@ -212,12 +206,7 @@ async fn is_copy(store: &dyn UnderStore, copy: &Object, of: &Object) -> Result<b
 }
 
 /// Deletes a directory that was copied. What others have stored there since stays.
-async fn delete_all(
-    writer: &dyn StoreWriter,
-    prefix: &[u8],
-    copies: &[Copied],
-    delete: Delete<'_>,
-) -> Result<()> {
+async fn delete_all(prefix: &[u8], copies: &[Copied], delete: Delete<'_>) -> Result<()> {
     // A hierarchical namespace removes only empty directories: files first, then markers from the deepest.
     let turn = |Copied {
                     original: object, ..
@@ -230,7 +219,7 @@ async fn delete_all(
     for objects in together {
         let deletions = stream::iter(0..objects.len()).map(|at| async move {
             let Copied { original, copy } = &objects[at];
-            match delete_object(writer, original, Some(copy), delete).await {
+            match delete(original.clone(), Some(copy.clone())).await {
                 Err(error) if error.code != Code::Stale => Err(error),
                 _ => Ok(()),
             }
@@ -240,5 +229,5 @@ async fn delete_all(
             .try_collect::<()>()
             .await?;
     }
-    writer.remove_directory(prefix, Leftovers::Delete).await
+    delete(marker(prefix), None).await
 }

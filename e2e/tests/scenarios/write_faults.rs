@@ -177,3 +177,37 @@ fn each_conflict_gets_a_copy_although_the_name_is_long_and_the_time_is_set() {
     let expected = ["first", "second", "before the second"].map(str::as_bytes);
     assert_eq!(contents.collect::<Vec<_>>(), expected);
 }
+
+#[test]
+fn a_rename_of_a_directory_that_fails_midway_is_finished_or_undone_later() {
+    let store = Store::bucket(THROUGH);
+    let world = &store.world;
+    for key in ["old/a", "old/b"] {
+        store.put(key, key.as_bytes());
+    }
+    let _local = store.mount();
+    let deny = |op, key| {
+        let fault = Fault::new(Effect::AccessDenied).on(op).below(key);
+        world.server.inject(fault)
+    };
+    let shown = || {
+        let entries = fs::read_dir(world.at("")).unwrap();
+        let names = entries.map(|entry| entry.unwrap().file_name());
+        names.collect::<Vec<_>>()
+    };
+
+    let denials = [deny(Op::Put, "new/b"), deny(Op::Delete, "")];
+    fs::rename(world.at("old"), world.at("new")).unwrap_err();
+    assert!(store.get("new/a").is_some());
+    assert_eq!(shown(), ["old"]);
+    drop(denials);
+    store.flush();
+    assert_eq!(store.keys(), ["old/a", "old/b"]);
+
+    let denial = deny(Op::Delete, "");
+    fs::rename(world.at("old"), world.at("new")).unwrap();
+    assert_eq!(shown(), ["new"]);
+    drop(denial);
+    store.flush();
+    assert_eq!(store.keys(), ["new/", "new/a", "new/b"]);
+}

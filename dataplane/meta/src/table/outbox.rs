@@ -114,6 +114,8 @@ pub enum OutboxStep {
     Refused(String),
     /// A person gives a refused row up.
     Discard,
+    /// A change that went to the store first has failed to delete this version, whose key has no row.
+    Delete(Fingerprint),
 }
 
 /// The rows of a mount whose keys start with `prefix`, in the order of their keys.

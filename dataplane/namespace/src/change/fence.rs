@@ -161,9 +161,11 @@ impl Fence {
             self.obsolete.lock().push((command(key, false), last));
             let fence = self.clone();
             self.shutdown.spawn(async move {
-sleep(LINGER).await;
-if let Err(error) = fence.commit(None).await { tracing::debug!(%error, "the next leader will wait for a request that has ended"); }
-});
+                sleep(LINGER).await;
+                if let Err(error) = fence.commit(None).await {
+                    tracing::debug!(%error, "the next leader waits for a finished request");
+                }
+            });
         }
     }
 

@@ -275,7 +275,6 @@ impl WriteThrough {
 
     async fn rename_directory(
         &self,
-
         from: (Ino, &Name),
         to: (Ino, &Name),
         no_replace: bool,
@@ -297,14 +296,12 @@ impl WriteThrough {
             self.keep_directory(from).await?;
         }
         let renaming = self.sync.begin_rename(&self.directory(from.0)?, from.1);
+        let mount = Self::mount(&state)?;
         let renamed = self
             .runner
-            .rename_directory(
-                Self::mount(&state)?,
-                &state.prefix,
-                &prefix_in(&target, to.1),
-            )
+            .rename_directory(mount, &state.prefix, &prefix_in(&target, to.1))
             .await;
+        self.outbox.grown(mount);
         let Some(copies) = renamed.map_err(cannot_rename)? else {
             return Ok(Some(Change::Postponed));
         };

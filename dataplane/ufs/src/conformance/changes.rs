@@ -228,6 +228,9 @@ pub(super) async fn directories_are_renamed(
     writer.create_directory(b"written/new/").await?;
     let delete = |it: crate::Object, _| {
         futures::FutureExt::boxed(async move {
+            if crate::is_marker(&it) {
+                return writer.remove_directory(&it.key, Leftovers::Delete).await;
+            }
             writer
                 .delete(&it.key, Deletion::Only(&it.fingerprint))
                 .await

@@ -111,9 +111,9 @@ impl Draft {
         if !is_published {
             return times.published(dir, None);
         }
+        // Masters keep it by themselves, unless they have found the upload first.
         if let mtime_ns @ Some(_) = times.to_restore(dir)
-// Masters keep it by themselves, unless they have found the upload first.
-&& namespace.attr(dir).await.ok().map(|dir| dir.value.mtime_ns) != mtime_ns
+            && namespace.attr(dir).await.ok().map(|dir| dir.value.mtime_ns) != mtime_ns
         {
             let set = SetAttr {
                 mtime_ns,

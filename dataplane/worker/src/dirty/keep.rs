@@ -9,7 +9,7 @@ use forebay_client::{Changes, Hold, Keep, Result};
 use forebay_proto::v1::PendingFile;
 use forebay_types::{Code, Level, MountId, ScratchContent};
 use futures::future::join;
-use std::{fs::File, sync::Arc};
+use std::{fs::File, sync::Arc, time::Instant};
 
 /// What becomes of the replicas of a file when it gets a record.
 enum Copies {
@@ -94,6 +94,7 @@ impl Dirty {
         // With `write=through`, an `fsync` waits for the store in any case.
         let may_wait = (spec.writes_back() || is_live && !keep.is_durable)
             && !self.table.lock().is_draining
+            && !self.denials.lock().are_lasting(mount, Instant::now())
             && self.has_room(&content, &row)?
             && (spec.copies() == 1 || self.fits(&content));
         if may_wait && row.holders.is_empty() {

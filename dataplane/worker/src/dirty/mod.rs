@@ -8,6 +8,7 @@
 //! Version 0.2 also left records of files that programs had mapped, even of unchanged and of scratch files. They are
 //! recovered like others, and stay while the files are open.
 
+mod denials;
 pub(crate) mod digest;
 pub(crate) mod held;
 mod keep;
@@ -25,6 +26,7 @@ use crate::{
     source::Sources,
 };
 use bytes::Bytes;
+use denials::Denials;
 use forebay_cache::{DirtyFile, Store};
 use forebay_client::{DraftRecord, Error, KeptDraft, Master, Result, disk::Disk};
 use forebay_concurrency::Locks;
@@ -37,6 +39,7 @@ use std::{
     collections::BTreeMap,
     fs::File,
     sync::{Arc, OnceLock},
+    time::Instant,
 };
 use table::{Entry, Table, random_id};
 use tokio::sync::RwLock;
@@ -73,6 +76,7 @@ pub(crate) struct Dirty {
     pub(crate) takeover: RwLock<()>,
     /// Held while the record of a file of this node changes or ends.
     changing: Locks<ContentId>,
+    denials: Mutex<Denials>,
     pub(crate) master: OnceLock<Master>,
 }
 
@@ -86,6 +90,7 @@ impl Dirty {
             table: drafts.held.clone(),
             drafts,
             changing: Locks::default(),
+            denials: Mutex::default(),
             master: OnceLock::new(),
             takeover: RwLock::default(),
         }
@@ -213,6 +218,9 @@ impl Dirty {
         {
             entry.uploaded = result.as_ref().ok().cloned();
             entry.error = result.as_ref().err().map(ToString::to_string);
+            let upload = result.as_ref().map(drop).map_err(|error| error.code);
+            let mut denials = self.denials.lock();
+            denials.note(entry.mount(), upload, Instant::now());
         }
     }
 

@@ -1,6 +1,6 @@
 //! The steps by which a store follows the tree.
 
-use super::{Key, put, record_change, set_elsewhere, want_since, wanted_file};
+use super::{Key, put, record_change, set_elsewhere, want, want_since, wanted_file};
 use crate::{
     apply::{
         namespace::{stored, there, unhang},
@@ -30,6 +30,9 @@ pub(in crate::apply) fn step(
 ) -> Result<Reply, Fault> {
     let key = &Key(mount, key.clone());
     let Some(mut row) = key.row(txn)? else {
+        if let OutboxStep::Delete(version) = step {
+            want(txn, key, Wanted::Nothing, Some(version.clone()))?;
+        }
         return Ok(Reply::Done);
     };
     let Some(sent) = row.sent.take() else {
@@ -47,7 +50,7 @@ pub(in crate::apply) fn step(
         _ => None,
     };
     match (step, latest_file) {
-        (OutboxStep::Send(_) | OutboxStep::Discard, _) => {}
+        (OutboxStep::Send(_) | OutboxStep::Discard | OutboxStep::Delete(_), _) => {}
         (OutboxStep::Stored(Some(version)), Some(ino)) => {
             let before = txn.known_inode(ino)?;
             scratch::removed(txn, ino, &before);

@@ -1,13 +1,15 @@
 //! Creates, removes and renames directories, and changes modes and owners.
 
 use super::{Activity, Removal, Request, Runner};
-use crate::error::Result;
-use forebay_types::{Access, AccessChange, Code, Fingerprint, MountId, Side};
+use crate::{change::fence::Scope, error::Result};
+use forebay_meta::{Command, OutboxStep};
+use forebay_types::{Access, AccessChange, Code, Fingerprint, Level, MountId, Side};
 use forebay_ufs::{
     ChangedAccess, Copied, Leftovers, Object, is_marker, on_disk, rename_directory,
     writer_for_gateway, writer_of,
 };
 use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// Deletions that are under way.
 const PARALLEL: usize = 32;
@@ -94,7 +96,7 @@ impl Runner {
         Ok(())
     }
 
-    /// As [`rename_directory`].
+    /// As [`rename_directory`]. What it cannot delete is left to the outbox, so the rename is finished or undone later.
     pub(in crate::change) async fn rename_directory(
         &self,
         mount: MountId,
@@ -106,17 +108,31 @@ impl Runner {
         let target = self.fence.open(mount, to);
         let old = &self.scope(mount, from, Request::Rename).await?;
         let new = &target;
+        let has_failed = &AtomicBool::new(false);
         let delete = |object: Object, copy: Option<Object>| {
             let removal = async move {
                 // After a failure, the copies are deleted.
                 let scope = if copy.is_some() { old } else { new };
-                if let Some(copy) = copy {
+                if let Some(copy) = copy.filter(|copy| !is_marker(copy)) {
                     self.expect_successor(mount, &copy.key, &copy.fingerprint)
                         .await?;
                 }
-                let key = (mount, &object.key[..]);
-                self.remove_within(scope, key, &object.fingerprint, Removal::Copied)
-                    .await
+                if !has_failed.load(Relaxed) {
+                    match self.remove_object(scope, mount, &object).await {
+                        Err(error)
+                            if error.code != Code::Stale && self.meta.level() >= Level::OUTBOX =>
+                        {
+                            has_failed.store(true, Relaxed);
+                        }
+                        removed => return removed,
+                    }
+                }
+                let row = Command::Outbox {
+                    mount,
+                    key: object.key,
+                    step: OutboxStep::Delete(object.fingerprint),
+                };
+                self.journal.propose(row).await.map(drop)
             };
             removal
                 .map_err(|error| forebay_ufs::Error::new(error.code, error.message))
@@ -154,6 +170,16 @@ impl Runner {
         Ok(is_renamed)
     }
 
+    /// Deletes a marker, or an object that has a copy. `Stale`: it has changed, and stays.
+    async fn remove_object(&self, scope: &Scope, mount: MountId, object: &Object) -> Result<()> {
+        if is_marker(object) {
+            return self.remove_directory(mount, &object.key).await;
+        }
+        let key = (mount, &object.key[..]);
+        self.remove_within(scope, key, &object.fingerprint, Removal::Copied)
+            .await
+    }
+
     /// Deletes objects and markers below a prefix that have copies. What others have stored there since stays.
     pub(in crate::change) async fn remove_copied(
         &self,
@@ -162,18 +188,8 @@ impl Runner {
         objects: Vec<Object>,
     ) -> Result<()> {
         let scope = &self.scope(mount, prefix, Request::Delete).await?;
-        let deletions = stream::iter(objects).map(|object| async move {
-            if is_marker(&object) {
-                return self.remove_directory(mount, &object.key).await;
-            }
-            self.remove_within(
-                scope,
-                (mount, &object.key),
-                &object.fingerprint,
-                Removal::Copied,
-            )
-            .await
-        });
+        let deletions = stream::iter(objects)
+            .map(|object| async move { self.remove_object(scope, mount, &object).await });
         let mut deletions = deletions.buffer_unordered(PARALLEL).boxed();
         while let Some(deleted) = deletions.next().await {
             match deleted {

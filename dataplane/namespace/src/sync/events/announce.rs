@@ -2,8 +2,9 @@
 
 use super::subscription::Subscriptions;
 use crate::ports::Observer;
-use forebay_meta::{Command, Meta, Moved, RenameStep};
-use forebay_types::{Ino, MountId, Name, Op};
+use bytes::Bytes;
+use forebay_meta::{Command, Meta, Moved, OutboxStep, RenameStep};
+use forebay_types::{Fingerprint, Ino, MountId, Name, Op};
 use forebay_ufs::events::{Event, EventKind};
 
 impl Observer for Subscriptions {
@@ -19,6 +20,14 @@ impl Subscriptions {
     fn announce_command(&self, meta: &Meta, command: &Command) {
         for (dir, name, kind) in changed_names(command) {
             self.announce(meta, dir, name, kind);
+        }
+        if let Command::Outbox {
+            mount,
+            key,
+            step: OutboxStep::Stored(version),
+        } = command
+        {
+            self.add(Some(*mount), stored(key, version.as_ref()));
         }
         let Command::AdvanceRename { dir, step } = command else {
             return;
@@ -66,6 +75,18 @@ impl Subscriptions {
             feed.announce(event);
         }
     }
+}
+
+/// The event for a row of the outbox that its store has got.
+fn stored(key: &Bytes, version: Option<&Fingerprint>) -> Event {
+    let directory = key.strip_suffix(b"/");
+    let kind = match version {
+        None => EventKind::Removed,
+        Some(_) if directory.is_some() => EventKind::Changed,
+        Some(version) => EventKind::written(&version.etag),
+    };
+    let key = key.slice_ref(directory.unwrap_or(key));
+    Event { key, kind }
 }
 
 fn changed_names(command: &Command) -> Vec<(Ino, &Name, EventKind)> {
