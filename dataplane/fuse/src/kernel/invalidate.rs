@@ -214,13 +214,10 @@ impl Invalidator {
                     parents.insert(parent);
                 }
                 Invalidation::Inode(ino) => {
-                    let node = fs.mutable_node(ino);
-                    for number in node.into_iter().chain([ino]) {
-                        fs.inodes().forget(number);
-                    }
                     inodes.insert(fs.root().kernel_ino(ino));
-                    files.extend(node);
+                    files.extend(self.drop_backing(ino));
                 }
+                Invalidation::Uploaded(ino) => drop(self.drop_backing(ino)),
                 Invalidation::All => is_all = true,
             }
         }
@@ -239,6 +236,15 @@ impl Invalidator {
         if is_all {
             self.all();
         }
+    }
+
+    /// Lets the next `open` of a file find its content anew. Returns its node, if that has another number.
+    fn drop_backing(&self, ino: Ino) -> Option<Ino> {
+        let node = self.mount.fs.mutable_node(ino);
+        for number in node.into_iter().chain([ino]) {
+            self.mount.fs.inodes().forget(number);
+        }
+        node
     }
 
     /// The notifications for a name that has changed.

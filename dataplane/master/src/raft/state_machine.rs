@@ -6,7 +6,7 @@ use super::{
     watch::{Change, Hub},
 };
 use forebay_consensus::{ApplyError, Fatal, StateMachine};
-use forebay_meta::{Command, Entry, Invalidated, Meta, Outcome, Proposal};
+use forebay_meta::{Command, Entry, Invalidated, Meta, OutboxStep, Outcome, Proposal};
 use forebay_namespace::ports::Observer;
 use forebay_service::data_dir::DataDir;
 use forebay_types::{Op, error::chain};
@@ -106,6 +106,7 @@ impl StateMachine for Machine {
                 invalidated,
                 author: proposal.request.map(|request| request.session),
                 is_known: is_known(proposal, invalidated),
+                is_upload: is_upload(&proposal.command),
             });
             self.hub.publish(entry.index, changes);
         }
@@ -158,7 +159,10 @@ impl StateMachine for Machine {
 /// Whether a client has published a file, and that has changed nothing but its name and directory. The client invalidates
 /// those by itself.
 fn is_known(proposal: &Proposal, invalidated: &Invalidated) -> bool {
-    let Command::Op(Op::Publish { parent, name, .. }) = &proposal.command else {
+    let (Command::Op(op) | Command::Ahead { op, .. }) = &proposal.command else {
+        return false;
+    };
+    let Op::Publish { parent, name, .. } = op else {
         return false;
     };
     !invalidated.all
@@ -167,6 +171,10 @@ fn is_known(proposal: &Proposal, invalidated: &Invalidated) -> bool {
             .entries
             .iter()
             .all(|(dir, entry)| (dir, entry) == (parent, name))
+}
+
+fn is_upload(command: &Command) -> bool {
+    matches!(command, Command::Outbox { step, .. } if matches!(step, OutboxStep::Stored(_)))
 }
 
 fn is_full(error: &forebay_meta::Error) -> bool {

@@ -120,11 +120,13 @@ pub(crate) fn find_private(dir: &Path) -> anyhow::Result<Option<PrivateFile>> {
     for command in commands(&*kv, tables.applied + 1) {
         for Proposal { command, .. } in Proposal::decode_all(&command?.1)? {
             let mode = match command {
-                Command::Op(op) | Command::Made { op, .. } => match op {
-                    Op::Publish { access, .. } | Op::Mkdir { access, .. } => Some(access.mode),
-                    Op::SetAttr { set, .. } => set.mode,
-                    _ => None,
-                },
+                Command::Op(op) | Command::Made { op, .. } | Command::Ahead { op, .. } => {
+                    match op {
+                        Op::Publish { access, .. } | Op::Mkdir { access, .. } => Some(access.mode),
+                        Op::SetAttr { set, .. } => set.mode,
+                        _ => None,
+                    }
+                }
                 Command::ChangedAccess { set, .. } => set.mode,
                 _ => None,
             };

@@ -3,7 +3,8 @@
 //! A slow subscriber never blocks apply and never has more than [`PENDING_MAX`] items in memory: it loses
 //! changes, and gets an invalidation of everything instead (`all`).
 //!
-//! Changes are sent at once. Only those that a subscriber has made itself, and knows all about, wait for others to join them.
+//! Changes are sent at once. Only uploads, and those that a subscriber has made itself and knows all about, wait
+//! for others to join them.
 //!
 //! Messages say up to which index of the journal they have reported everything. A client catches up by waiting for the
 //! index of the latest change ([`Hub::catch_up`]).
@@ -62,6 +63,8 @@ pub(crate) struct Change<'a> {
     pub(crate) author: Option<SessionId>,
     /// The author learns all of it from the response to its operation.
     pub(crate) is_known: bool,
+    /// It has only changed where the contents of its inodes are.
+    pub(crate) is_upload: bool,
 }
 
 struct Subscriber {
@@ -94,6 +97,10 @@ impl Hub {
         state.latest = index;
         state.update_all(|session, pending| {
             for change in &changes {
+                if change.is_upload && pending.changes.uploaded.len() < PENDING_MAX {
+                    pending.add_uploaded(change.invalidated, index);
+                    continue;
+                }
                 let is_own = change.author == Some(session);
                 pending.add(change.invalidated, index, is_own);
                 pending.is_urgent |= !(is_own && change.is_known);
@@ -111,6 +118,7 @@ impl Hub {
             invalidated,
             author: None,
             is_known: false,
+            is_upload: false,
         };
         self.publish(index, [change]);
     }
@@ -309,6 +317,13 @@ impl Pending {
             .extend(invalidated.inodes.iter().map(|ino| ino.0));
     }
 
+    fn add_uploaded(&mut self, invalidated: &Invalidated, index: u64) {
+        let inodes = invalidated.inodes.iter().map(|ino| ino.0);
+        self.changes.uploaded.extend(inodes);
+        self.changes.reported = index;
+        self.changes.index = index;
+    }
+
     /// As many items as fit into a message.
     fn take(&mut self) -> v1::Invalidation {
         let pending = &mut self.changes;
@@ -355,6 +370,7 @@ mod tests {
             invalidated,
             author,
             is_known: true,
+            is_upload: false,
         };
         hub.publish(index, [change]);
     }

@@ -30,6 +30,8 @@ pub enum Invalidation {
     OwnEntry(Ino, Name),
     /// An inode's attributes and data.
     Inode(Ino),
+    /// Only where the content of a file is.
+    Uploaded(Ino),
     /// Everything that was ever handed out.
     All,
 }
@@ -123,13 +125,18 @@ impl View {
             .into_iter()
             .map(|ino| (MetadataChange::Inode(Ino(ino)), false));
         let (changes, own): (Vec<_>, Vec<_>) = entries.chain(inodes).unzip();
-        if changes.is_empty() {
-            return;
-        }
         let index = match message.index {
             0 => UNKNOWN_INDEX,
             index => index,
         };
+        for ino in message.uploaded.into_iter().map(Ino) {
+            let change = MetadataChange::Inode(ino);
+            self.cache.invalidate_up_to(&[change], index);
+            self.invalidate(Invalidation::Uploaded(ino));
+        }
+        if changes.is_empty() {
+            return;
+        }
         self.cache.invalidate_up_to(&changes, index);
         for (change, is_own) in changes.into_iter().zip(own) {
             self.pass_on(change, is_own);
