@@ -107,6 +107,8 @@ pub struct Keep {
     pub is_durable: bool,
     /// The content has changed since it was last kept, not only the record.
     pub is_modified: bool,
+    /// Its upload has failed, so it is held in any mode.
+    pub is_refused: bool,
     /// Where it has changed; `None`: anywhere.
     pub changes: Option<Changes>,
     /// As in [`Upload`], for the version that the record continues.

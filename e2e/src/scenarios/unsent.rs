@@ -1,4 +1,4 @@
-//! The bucket is gone when a program closes its file, and then the CacheCluster is deleted.
+//! The bucket is gone when a program closes its file, and then the Dataset is abandoned and the CacheCluster deleted.
 
 use anyhow::ensure;
 use forebay_testkit::kubernetes::{PATIENCE, Trial};
@@ -31,15 +31,19 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     trial.bucket.delete("/unsent")?;
     kubectl.run(&["exec", "unsent", "--", "touch", "/tmp/close"])?;
     logs("closed")?;
-    trial.delete("default", &["pod/unsent", "dataset/unsent"])?;
+    trial.delete("default", &["pod/unsent"])?;
 
+    let delete_in_vain = |object, expected| {
+        kubectl.run(&["delete", "--wait=false", object])?;
+        let reason = r#"-o=jsonpath={.status.conditions[?(@.type=="DeletionBlocked")].reason}"#;
+        let get = ["get", object, reason];
+        kubectl.until("the deletion waits", PATIENCE, &get, |it| it == expected)
+    };
+    delete_in_vain("dataset/unsent", "DirtyFiles")?;
+    let patch = r#"-p={"metadata":{"finalizers":null}}"#;
+    kubectl.run(&["patch", "dataset/unsent", "--type=merge", patch])?;
     let cluster = "cachecluster/unsent";
-    kubectl.run(&["delete", "--wait=false", cluster])?;
-    let reason = r#"-o=jsonpath={.status.conditions[?(@.type=="DeletionBlocked")].reason}"#;
-    let get = ["get", cluster, reason];
-    kubectl.until("the deletion waits", PATIENCE, &get, |reason| {
-        reason == "UnsentFiles"
-    })?;
+    delete_in_vain(cluster, "UnsentFiles")?;
 
     let master = trial.leader("unsent")?;
     let fs = |args: &[&str]| {

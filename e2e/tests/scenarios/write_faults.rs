@@ -4,7 +4,7 @@ use crate::{
     editing::refusal,
     store::Store,
     world::{World, eventually},
-    writing::{BACK, PATIENCE, THROUGH},
+    writing::{BACK, PATIENCE, THROUGH, await_closed},
 };
 use forebay_testkit::s3::{Effect, Fault, Op};
 use rustix::io::Errno;
@@ -24,77 +24,88 @@ pub(crate) fn fail_to_write(world: &World, name: &str, content: &str) -> Errno {
         .unwrap();
     file.write_all(content.as_bytes()).unwrap();
     let errno = rustix::fs::fsync(file).unwrap_err();
-    eventually("it is given up", PATIENCE, || !world.at(name).exists());
+    await_closed(&world.at(name));
     errno
 }
 
 #[test]
-fn a_file_is_not_stored_after_its_close_has_failed() {
-    let [store, _] = Store::both(THROUGH);
-    let (_local, world) = (store.mount(), &store.world);
-    // Those of `fsync` and `close`.
-    let refusal = Fault::new(Effect::AccessDenied).on(Op::Put).times(2);
-    let _denied = world.server.inject(refusal);
-    assert_eq!(fail_to_write(world, "file", "ours"), Errno::ACCESS);
-    assert_eq!(store.get("file"), None);
-    assert!(world.fs(&["problems"], "").contains("permission to put"));
-    world.fs(&["retry"], "");
-    store.assert_has("file", "ours");
-}
-
-#[test]
-fn unsent_files_are_listed_and_then_retried_or_discarded() {
+fn a_file_whose_close_has_failed_is_stored_when_the_store_takes_it() {
     let [store, _] = Store::both(THROUGH);
     store.put("run/old", b"");
     let (mut local, world) = (store.mount(), &store.world);
     let denied = world
         .server
         .inject(Fault::new(Effect::AccessDenied).on(Op::Put));
+    for name in ["run/model", "run/taken", "junk"] {
+        assert_eq!(fail_to_write(world, name, "ours"), Errno::ACCESS);
+    }
+    assert!(refusal(world, &["retry", "/run"]).contains("permission to put"));
+    fs::remove_file(world.at("junk")).unwrap();
+    store.put("run/taken", b"theirs");
+    local.process.kill();
+    drop(local);
+
+    let _local = store.mount();
+    assert_eq!(fs::read(world.at("run/model")).unwrap(), b"ours");
+    let model = fs::metadata(world.at("run/model")).unwrap();
+    assert_eq!(model.mode() & 0o777, 0o600);
+    denied.lift();
+    world.fs(&["retry"], "run");
+    store.assert_has("run/model", "ours");
+    store.assert_has("run/taken", "theirs");
+    let mut keys = store.keys().into_iter();
+    let beside = keys.find(|key| key.starts_with("run/taken.conflict-"));
+    store.assert_has(&beside.unwrap(), "ours");
+    assert_eq!(store.get("junk"), None);
+}
+
+#[test]
+fn unsent_files_are_listed_and_then_retried_or_discarded() {
+    let [store, _] = Store::both(BACK);
+    store.put("run/old", b"");
+    let (mut local, world) = (store.mount(), &store.world);
+    let deny = || {
+        let denial = Fault::new(Effect::AccessDenied).on(Op::Put);
+        world.server.inject(denial)
+    };
+    let denied = deny();
     for (name, content) in [
         ("run/model", "ours"),
         ("run/taken", "ours"),
         ("run/_SUCCESS", ""),
         ("runner", "junk"),
     ] {
-        assert_eq!(fail_to_write(world, name, content), Errno::ACCESS);
+        fs::write(world.at(name), content).unwrap();
     }
-    assert!(refusal(world, &["retry", "/run"]).contains("permission to put"));
-    assert!(refusal(world, &["discard", "/run"]).contains("use -r"));
-    denied.lift();
+    let unmount = world.fs_at_master(&["unmount", "--force", "/"]);
+    unmount.output().unwrap();
+    eventually("they are set aside", 3 * PATIENCE, || {
+        let unsent = fs::read_dir(world.dir.path().join("cache/unsent"));
+        unsent.is_ok_and(|files| files.count() == 4)
+    });
     store.put("run/taken", b"theirs");
     local.process.kill();
-    drop(local);
+    drop((local, denied));
 
     let _local = store.mount();
     let problems = world.fs(&["problems"], "");
-    assert_eq!(
-        problems.matches("permission to put").count(),
-        4,
-        "{problems}"
-    );
-    assert_eq!(store.get("run/model"), None, "a failure stays one");
+    assert_eq!(problems.matches("unsent").count(), 4, "{problems}");
+    let denied = deny();
+    assert!(refusal(world, &["retry", "/run"]).contains("permission to put"));
+    assert!(refusal(world, &["discard", "/run"]).contains("use -r"));
+    denied.lift();
     let stored = world.fs(&["retry"], "run");
     assert!(stored.ends_with("stored /run/_SUCCESS\n"), "{stored}");
     assert_eq!(fs::read(world.at("run/model")).unwrap(), b"ours");
-    assert_eq!(
-        fs::metadata(world.at("run/model")).unwrap().mode() & 0o777,
-        0o600
-    );
     store.assert_has("run/taken", "theirs");
-    let beside = store
-        .keys()
-        .into_iter()
-        .find(|key| key.starts_with("run/taken.conflict-"));
+    let mut keys = store.keys().into_iter();
+    let beside = keys.find(|key| key.starts_with("run/taken.conflict-"));
     store.assert_has(&beside.unwrap(), "ours");
 
     assert_eq!(world.fs(&["discard"], "runner"), "discarded /runner\n");
     assert_eq!(store.get("runner"), None);
-    assert_eq!(
-        fs::read_dir(world.dir.path().join("cache/unsent"))
-            .unwrap()
-            .count(),
-        0
-    );
+    let unsent = fs::read_dir(world.dir.path().join("cache/unsent"));
+    assert_eq!(unsent.unwrap().count(), 0);
 }
 
 #[test]
@@ -153,8 +164,9 @@ fn each_refusal_has_an_errno_that_programs_heed_and_a_reason() {
             format!("{effect:?}"),
         );
         assert_eq!(fail_to_write(world, &name, "content"), errno, "{name}");
-        let problems = world.fs(&["problems"], "");
-        assert!(problems.contains(reason), "{problems}");
+        eventually(reason, 3 * PATIENCE, || {
+            world.fs(&["problems"], "").contains(reason)
+        });
         fault.lift();
         world.fs(&["retry"], &name);
         store.assert_has(&name, "content");

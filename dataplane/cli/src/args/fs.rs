@@ -44,7 +44,7 @@ pub(crate) enum FsCommand {
     Flush(PathArgs),
     /// List files that could not be uploaded, and keys that cannot be represented as files
     Problems(ProblemsArgs),
-    /// Upload the unsent files at or below a path (see 'problems')
+    /// Upload the failed and unsent files at or below a path (see 'problems')
     Retry(RetryArgs),
     /// Give up unsent files, and changes that the under store refuses (see 'problems')
     Discard(DiscardArgs),

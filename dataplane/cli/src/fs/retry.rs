@@ -12,7 +12,8 @@ use forebay_types::policy::is_within;
 use serde_json::json;
 use std::collections::HashMap;
 
-/// Stops at the first failure, because the order matters: of several contents of one path the newest gets the name,
+/// Has the leader repeat its changes at once, and then uploads the unsent files. Stops at the first failure,
+/// because the order matters: of several contents of one path the newest gets the name,
 /// and markers such as `_SUCCESS` follow their data.
 pub(super) async fn run(
     dialer: &Dialer,
@@ -21,16 +22,14 @@ pub(super) async fn run(
     json: bool,
 ) -> Result<(), Failure> {
     let failed = FailedUploads::list(dialer, target).await?;
-    let mut dirty = failed
-        .files
-        .iter()
-        .map(|(_, file)| file)
-        .filter(|file| file.id.is_none());
-    if let Some(file) = dirty.find(|file| is_within(&file.path, &target.path)) {
-        let path = shown(&file.path);
-        return Err(Failure::run(format!(
-            "{path} is retried automatically: wait until it is stored"
-        )));
+    let files = failed.files.iter().map(|(_, file)| file);
+    let mut files = files.filter(|file| is_within(&file.path, &target.path));
+    let has_unsent = files.clone().any(|file| file.id.is_some());
+    if !has_unsent || files.any(|file| file.id.is_none()) {
+        super::flush::run(target).await?;
+    }
+    if !has_unsent {
+        return failed.complete;
     }
     let (pool, mut files) = failed.unsent(target)?;
     let newest_sizes: HashMap<_, _> = files

@@ -80,7 +80,7 @@ impl Barrier {
             let top = namespace
                 .resolve(&format!("/{}", names.join("/")).into())
                 .await?;
-            namespace.flush(top.attr.ino, None).await
+            namespace.flush_write_back(top.attr.ino).await
         };
         let flushed = tokio::select! {
             flushed = flush => flushed,

@@ -75,6 +75,17 @@ impl Changing<'_> {
         self.is_changed() && self.make_dirty(durability).await
     }
 
+    /// Makes a file dirty that the under store has not taken, whatever the mode of its mount. Returns whether it is.
+    pub(crate) async fn leave_to_outbox(self) -> bool {
+        if self.check_locks().is_err() || self.state.lock().progress.stage == Stage::Uploaded {
+            return false;
+        }
+        self.edit().is_left_to_outbox = true;
+        self.make_dirty(Durability::PowerCut).await;
+        self.edit().is_left_to_outbox = false;
+        self.is_safe()
+    }
+
     /// Gives the worker the file as it is now. Returns whether that makes it as safe as its mount promises.
     pub(crate) async fn make_dirty(self, durability: Durability) -> bool {
         let present = |state: &State| Some((state.content.file.clone(), state.progress.latest()));
@@ -139,6 +150,7 @@ impl Changing<'_> {
             return Ok(Some(hold));
         }
         let since_ns = before.as_ref().map_or_else(now_ns, |it| it.since_ns);
+        let is_refused = self.state.lock().is_left_to_outbox;
         let keep = Keep {
             changes: unmodified
                 .is_none()
@@ -149,6 +161,7 @@ impl Changing<'_> {
             record: record.clone(),
             is_durable,
             is_modified: unmodified.is_none(),
+            is_refused,
         };
         let Some(hold) = self
             .context

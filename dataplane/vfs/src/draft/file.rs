@@ -52,6 +52,8 @@ pub(super) struct State {
     pub(super) placed_in: Option<Ino>,
     /// It was last saved by a `close`.
     pub(super) is_flushed: bool,
+    /// Set while the worker is asked to hold it because its upload has failed.
+    pub(super) is_left_to_outbox: bool,
     /// What was published is not as safe as its mount promises before the under store has it.
     pub(super) needs_store: bool,
     /// The time of the last version that other workers have got. They store it if they take this node for lost.
@@ -156,6 +158,7 @@ impl State {
             is_claimed: false,
             placed_in: Some(context.vfs.namespace().lost_below()),
             is_flushed: false,
+            is_left_to_outbox: false,
             needs_store: false,
             replicated_mtime_ns: None,
         }

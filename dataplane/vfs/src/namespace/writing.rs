@@ -84,15 +84,29 @@ impl Namespace {
     /// Waits until the under store has what the tree has below a directory, or under one of its names. `Unavailable`: a
     /// request has failed for a reason that may pass.
     pub async fn flush(&self, dir: Ino, name: Option<&Name>) -> Result<()> {
+        let flush = v1::Flush {
+            name: name.cloned().map(Name::into_bytes).unwrap_or_default(),
+            ..v1::Flush::default()
+        };
+        self.await_flush(dir, flush).await
+    }
+
+    /// As [`Namespace::flush`], but only for the mounts whose calls do not wait for their stores.
+    pub async fn flush_write_back(&self, dir: Ino) -> Result<()> {
+        let flush = v1::Flush {
+            is_of_write_back: true,
+            ..v1::Flush::default()
+        };
+        self.await_flush(dir, flush).await
+    }
+
+    async fn await_flush(&self, dir: Ino, mut flush: v1::Flush) -> Result<()> {
         let master = &self.view.master;
         let ask = || {
             let calls = master.calls();
             async move { calls.catch_up(v1::CatchUpRequest::default()).await }
         };
-        let flush = v1::Flush {
-            index: master.retrying("flush", ask).await?.applied,
-            name: name.cloned().map(Name::into_bytes).unwrap_or_default(),
-        };
+        flush.index = master.retrying("flush", ask).await?.applied;
         self.await_store(dir, Some(flush))
             .await
             .map_err(|error| match error.code {

@@ -71,6 +71,15 @@ impl Volume {
         }
     }
 
+    /// Publishes a file that the under store has not taken, so that the leader repeats its upload. `false`: no worker holds it.
+    pub(super) async fn leave_to_outbox(&self, draft: Changing<'_>) -> bool {
+        let is_held = draft.leave_to_outbox().await;
+        if is_held {
+            self.try_publish(&draft).await;
+        }
+        is_held
+    }
+
     async fn publish(&self, draft: Changing<'_>) -> Result<()> {
         let place = draft.place();
         let published = if draft.is_dirty_and_closed() && draft.is_safe() {

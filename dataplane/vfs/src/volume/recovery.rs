@@ -103,7 +103,7 @@ impl Volume {
         }
     }
 
-    /// Saves all drafts before this process ends. What cannot be saved becomes an unsent file.
+    /// Saves all drafts before this process ends. What cannot be saved is left to the outbox, or becomes an unsent file.
     pub async fn save_all(&self) {
         // All at once, because each may wait for the under store.
         let saves = self.drafts.all().into_iter().map(|draft| async move {
@@ -112,7 +112,11 @@ impl Volume {
             };
             // Its last writer may be setting it aside.
             let _alone = self.openings.take(draft.id).await;
-            if draft.is_changed() && !draft.is_safe() && draft.set_aside(&failure).await {
+            if draft.is_changed()
+                && !draft.change(|it| self.leave_to_outbox(it)).await
+                && !draft.is_safe()
+                && draft.set_aside(&failure).await
+            {
                 draft.change(Changing::give_up).await;
             }
         });

@@ -205,7 +205,7 @@ impl Writer {
     }
 
     /// Ends the writer, and saves what was written unless that is left to other writers. What the last one cannot save
-    /// becomes an unsent file.
+    /// is left to the outbox, or else becomes an unsent file.
     pub async fn close(&self) -> Result<()> {
         if self.has_ended.swap(true, Ordering::Relaxed) {
             return Ok(());
@@ -280,6 +280,7 @@ impl Volume {
             saved = self.save_once(&draft).await;
             if let Err(failure) = &saved
                 && draft.is_changed()
+                && !self.leave_to_outbox(draft).await
             {
                 let is_abandoned = self.drafts.abandon(&draft);
                 if is_abandoned || draft.is_dirty() {

@@ -47,7 +47,7 @@ impl Dirty {
         let may_hold = *self.sources.level.lock() >= Level::OUTBOX
             && spec.is_writable()
             && !spec.is_isolated();
-        if !(may_hold && (spec.writes_back() || is_live || is_held)) {
+        if !(may_hold && (spec.writes_back() || is_live || is_held || keep.is_refused)) {
             return Ok(None);
         }
         // The FUSE host and the keeper share this open file, so the lock lasts as long as one of them has it.

@@ -70,8 +70,7 @@ fn outlast_the_store(options: [&'static str; 4], hangs: bool) {
     assert_eq!(store.keys(), ["old"]);
     let problems = store.world.fs(&["problems"], "");
     // An upload without an answer fails only after all its retries have timed out.
-    let is_waiting = hangs && options == BACK;
-    assert!(is_waiting || problems.contains("/new-0"), "{problems}");
+    assert!(hangs || problems.contains("/new-0"), "{problems}");
 
     drop(held);
     if !hangs {

@@ -143,7 +143,7 @@ fn a_mapping_that_outlives_its_descriptor_is_saved() {
 }
 
 #[test]
-fn a_mapped_file_that_the_store_refuses_is_set_aside() {
+fn a_mapped_file_that_the_store_refuses_is_kept() {
     let [store, _] = Store::both(THROUGH);
     let (_local, mut program) = mapped(&store);
     let server = &store.world.server;
@@ -151,13 +151,11 @@ fn a_mapped_file_that_the_store_refuses_is_set_aside() {
     program.send("m[:1] = b'a'; m.flush()");
     assert_eq!(program.answer().as_deref(), Some("EACCES"));
     program.end();
-    eventually("it is listed as unsent", PATIENCE, || {
+    eventually("it is listed", PATIENCE, || {
         let problems = store.world.fs_at_master(&["problems"]).run().unwrap();
         String::from_utf8_lossy(&problems.stdout).contains("/file")
     });
-    eventually("the mount shows what the store has", PATIENCE, || {
-        fs::read(store.world.at("file")).unwrap() == content("")
-    });
+    assert!(fs::read(store.world.at("file")).unwrap() == content("a"));
     denied.lift();
     store.world.fs(&["retry"], "file");
     store.assert_has("file", content("a"));

@@ -33,7 +33,7 @@ pub(crate) fn await_closed(path: &Path) {
     eventually("the file is closed", PATIENCE, || {
         // Without a request for the attributes, a draft shows its node id, which has the top bit set.
         let found = statx(CWD, path, AtFlags::STATX_DONT_SYNC, StatxFlags::INO);
-        found.unwrap().stx_ino < 1 << 63
+        found.map_or(true, |found| found.stx_ino < 1 << 63)
     });
 }
 
@@ -445,15 +445,6 @@ fn what_the_store_refuses_is_kept_on_this_node() {
     let [store, _] = Store::both(THROUGH);
     let local = store.mount();
     let at = |name: &str| store.world.at(name);
-    let kept = || {
-        let unsent = fs::read_dir(store.world.dir.path().join("cache/unsent"));
-        let dirs = unsent.into_iter().flatten().map(|dir| dir.unwrap().path());
-        let files = dirs.flat_map(fs::read_dir).flatten();
-        let files = files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
-        let mut files: Vec<_> = files.collect();
-        files.sort();
-        files
-    };
     let denied = store
         .world
         .server
@@ -463,13 +454,15 @@ fn what_the_store_refuses_is_kept_on_this_node() {
     let refused = closed.sync_all().unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::PermissionDenied);
     drop(closed);
-    eventually("it is kept, and no longer shown", PATIENCE, || {
-        kept() == ["closed"] && !at("closed").exists()
-    });
+    await_closed(&at("closed"));
+    assert_eq!(fs::read(at("closed")).unwrap(), b"closed");
 
     let mut open = File::create(at("open")).unwrap();
     open.write_all(b"open").unwrap();
-    assert!(local.stop().unwrap().success());
-    assert_eq!(kept(), ["closed", "open"]);
+    assert!(!local.stop().unwrap().success(), "the store lacks files");
+    drop(open);
     denied.lift();
+    assert!(store.mount().stop().unwrap().success());
+    store.assert_has("closed", "closed");
+    store.assert_has("open", "open");
 }

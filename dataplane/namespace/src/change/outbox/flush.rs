@@ -73,7 +73,13 @@ fn subtrees(meta: &Meta, dir: Ino, flush: &Flush) -> Result<Vec<Subtree>> {
     });
     let own = state.mount.map(|mount| (mount, state.prefix.to_vec()));
     let below = mounts.into_iter().map(|(id, _)| (id, Vec::new()));
-    Ok(own.into_iter().chain(below).collect())
+    let counts = |(mount, _): &Subtree| {
+        !flush.is_of_write_back
+            || meta
+                .mount(*mount)
+                .is_some_and(|it| it.spec.has_dirty_files())
+    };
+    Ok(own.into_iter().chain(below).filter(counts).collect())
 }
 
 /// Fails until the store has what a client waits for; with `Renaming` if that only takes time.
