@@ -139,6 +139,7 @@ impl FuseHost {
         cpu_latency: Arc<CpuLatencyGuard>,
         shutdown: &Shutdown,
     ) -> anyhow::Result<FuseHost> {
+        fs.find_writers().await;
         let fs = Arc::new(fs);
         let (waiting, is_abandoned) = (TaskTracker::new(), Arc::<AtomicBool>::default());
         let (inherited, is_alone) = (

@@ -3,7 +3,7 @@
 use crate::error::{Error, Result};
 use async_trait::async_trait;
 use forebay_meta::{Command, Invalidated, Meta, Reply};
-use forebay_proto::v1::{CopyEvent, CopyTask, DirtyFiles, LeasedDirectory};
+use forebay_proto::v1::{CopyEvent, CopyTask, DirtyFiles};
 use forebay_types::{Code, FileId, Level, MountId, RequestId};
 use futures::stream::BoxStream;
 use std::sync::Weak;
@@ -60,9 +60,6 @@ pub trait Journal: Clock {
 
     /// Makes clients forget answers, for a reason that is not in the journal.
     fn invalidate(&self, invalidated: &Invalidated);
-
-    /// Tells clients who has write leases on a directory. Directory 0 ends all.
-    fn announce(&self, leased: LeasedDirectory);
 }
 
 /// The feature level of the cluster.

@@ -32,3 +32,8 @@ pub const MAX_BATCH_BYTES: u32 = 1 << 20;
 pub const MAX_COLLECTED: usize = 4_096;
 
 pub use tonic::Status;
+
+/// For how long a [`v1::Notice`] covers the changes of its directory.
+pub const NOTICE_LASTS: std::time::Duration = std::time::Duration::from_secs(2);
+/// How long a change waits for a client that does not confirm its notice.
+pub const NOTICE_PATIENCE: std::time::Duration = std::time::Duration::from_millis(4_500);

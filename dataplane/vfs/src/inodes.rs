@@ -54,10 +54,9 @@ impl Vfs {
             let (Ok(name), true) = (Name::new(name.to_vec()), is_directory) else {
                 return Ok(None);
             };
-            found = self
-                .lookup(found.map_or(dir, |attr| attr.ino), &name)
-                .await?
-                .value;
+            let parent = found.map_or(dir, |attr| attr.ino);
+            self.namespace().follow_writers(|| Some(parent)).await;
+            found = self.lookup(parent, &name).await?.value;
             if found.is_none() {
                 return Ok(None);
             }

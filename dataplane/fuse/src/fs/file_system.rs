@@ -11,6 +11,7 @@ use super::{
     mount_root::{Location, MountRoot},
     nodes::{Nodes, Settings},
     open_drafts::{OpenDrafts, id},
+    outdated_paths::Paths,
     ownership::Ownership,
     reading::Reading,
     second_open::SecondOpens,
@@ -50,6 +51,7 @@ pub struct Fs<B> {
     pub(super) writing: Option<Writing>,
     pub(super) drafts: Arc<OpenDrafts<B>>,
     pub(super) second_opens: SecondOpens,
+    pub(super) paths: Paths,
     pub(crate) directories: Directories,
     granted: Mutex<GrantedNames>,
     ownership: RwLock<Ownership>,
@@ -90,6 +92,8 @@ pub struct Found {
     pub attr: Attr,
     /// It is a draft, whose attributes can change at any time.
     pub is_draft: bool,
+    /// Other nodes are changing its directory, and this process has caught up with them.
+    pub is_fresh: bool,
 }
 
 /// An open directory.
@@ -119,6 +123,7 @@ impl<B: Backing> Fs<B> {
             reading,
             writing: None,
             second_opens: SecondOpens::default(),
+            paths: Paths::default(),
             directories: Directories::default(),
             granted: Mutex::default(),
             ownership: RwLock::default(),
@@ -171,18 +176,21 @@ impl<B: Backing> Fs<B> {
 
     /// Whether the mounts at the root and below have `locks=cluster`, and `readers=snapshot`. A missing root is reported later.
     async fn sharing(&self) -> Result<[bool; 2]> {
-        let dir = match self
-            .root
-            .locate(self.namespace(), Ino::ROOT)
-            .await
-            .map(|it| it.value)
-        {
-            Ok(Location::At(dir) | Location::Missing { parent: dir, .. }) => dir,
-            Err(failure) if failure.errno == Code::NotFound.errno() => return Ok([false; 2]),
-            Err(failure) => return Err(failure),
+        let Some(dir) = self.nearest_directory().await? else {
+            return Ok([false; 2]);
         };
         let sharing = sharing(self.namespace().master(), dir, true).await?;
         Ok([sharing.enabled, sharing.has_snapshots])
+    }
+
+    /// The root, or the directory above a missing one.
+    pub(super) async fn nearest_directory(&self) -> Result<Option<Ino>> {
+        let located = self.root.locate(self.namespace(), Ino::ROOT).await;
+        match located.map(|it| it.value) {
+            Ok(Location::At(dir) | Location::Missing { parent: dir, .. }) => Ok(Some(dir)),
+            Err(failure) if failure.errno == Code::NotFound.errno() => Ok(None),
+            Err(failure) => Err(failure),
+        }
     }
 
     /// Fails unless the root exists. A writable mount creates it.
@@ -372,7 +380,13 @@ impl<B: Backing> Fs<B> {
                 valid: parent.valid,
             });
         };
-        let found = self.find(dir, name).await?;
+        let is_fresh = self.follow_writers(dir).await;
+        let mut found = self.find(dir, name).await?;
+        if is_fresh {
+            // The next change there would reach the kernel too late.
+            found.valid = Duration::ZERO;
+            found.value.iter_mut().for_each(|it| it.is_fresh = true);
+        }
         if let Some((writing, file)) = self.writing.as_ref().zip(found.value)
             && file.attr.kind == FileKind::File
         {
@@ -393,7 +407,7 @@ impl<B: Backing> Fs<B> {
             valid = valid.min(link.valid);
             link.value.map(|attr| (attr, false))
         };
-        let value = value.map(|(attr, is_draft)| Found { attr, is_draft });
+        let value = value.map(|(attr, is_draft)| Found { attr, is_draft, is_fresh: false });
         Ok(Leased { value, valid })
     }
 
@@ -564,6 +578,7 @@ impl<B: Backing> Fs<B> {
             self.root.confirm_missing(self.namespace()).await?;
             return Ok(Arc::new(Listing::new(self.empty_root(), Ino::ROOT, [])));
         };
+        self.follow_writers(ino).await;
         let mut listing = self
             .vfs
             .patiently(ino, || {

@@ -21,6 +21,7 @@ mod named_files;
 mod names;
 pub(crate) mod nodes;
 mod open_drafts;
+mod outdated_paths;
 pub(crate) mod ownership;
 mod parting;
 mod reading;

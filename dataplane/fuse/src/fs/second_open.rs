@@ -68,6 +68,10 @@ impl SecondOpens {
         std::mem::replace(&mut open.opened, opened)
     }
 
+    pub(super) fn has(&self, thread: u32) -> bool {
+        self.0.lock().contains_key(&thread)
+    }
+
     /// The first file that the thread looks up is the one that it opens again. A rename may have changed its name since the
     /// kernel has last asked for it.
     fn flags(&self, thread: u32, name: &[u8]) -> Option<OFlags> {
@@ -101,11 +105,13 @@ impl<B: Backing> Fs<B> {
         thread: u32,
         (parent, name): (Ino, &[u8]),
     ) -> Result<Leased<Option<Found>>> {
-        match self.second_opens.flags(thread, name) {
+        let found = match self.second_opens.flags(thread, name) {
             // Boxed, because it would enlarge the future of every lookup.
             Some(flags) => Box::pin(self.open_ahead(thread, (parent, name), flags)).await,
             None => self.lookup(parent, name).await,
-        }
+        }?;
+        self.check_lookup(thread, parent, found.value)?;
+        Ok(found)
     }
 
     /// Looks a name up, and opens its file. If there is none, that is the answer: a second lookup could find one that is
@@ -135,6 +141,7 @@ impl<B: Backing> Fs<B> {
                     let value = Some(Found {
                         attr,
                         is_draft: true,
+                        is_fresh: true,
                     });
                     return Ok(Leased { value, valid });
                 }

@@ -17,7 +17,8 @@ pub(crate) struct WatchFilter {
 }
 
 impl WatchFilter {
-    pub(crate) fn apply(&mut self, node: &NodeAccess<'_>, message: &mut v1::Invalidation) {
+    /// Returns the serials of the notices that it has removed.
+    pub(crate) fn apply(&mut self, node: &NodeAccess<'_>, message: &mut v1::Invalidation) -> Vec<u64> {
         let tickets = &node.own.tickets;
         for ticket in tickets {
             if !self.cached.contains(ticket) {
@@ -43,5 +44,11 @@ impl WatchFilter {
             message.all = true;
             self.cached.clone_from(tickets);
         }
+        let is_hidden = |notice: &mut v1::Notice| {
+            let path = node.path(Ino(notice.dir));
+            path.is_ok_and(|path| !node.permits(Need::Traverse, &path))
+        };
+        let hidden = message.notices.extract_if(.., is_hidden);
+        hidden.map(|notice| notice.serial).collect()
     }
 }

@@ -4,6 +4,7 @@ pub(crate) mod bootstrap;
 pub(crate) mod hello;
 pub(crate) mod membership;
 pub(crate) mod node_id;
+mod notices;
 pub(crate) mod proposer;
 pub(crate) mod state_machine;
 pub(crate) mod stored;

@@ -1,16 +1,19 @@
 //! Proposes commands and waits until they are applied.
 
-use super::state_machine::{Machine, Outcomes};
+use super::{
+ notices::Effect,
+ state_machine::{Machine, Outcomes},
+};
 use crate::disk::Disk;
 use forebay_consensus::{ProposeError, Raft};
-use forebay_meta::{Command, Invalidated, Proposal, Reply};
+use forebay_meta::{Command, Invalidated, Outcome, Proposal, Reply};
 use forebay_namespace::{
     error::{Error, Result},
     ports::{Clock, Journal, Observer},
 };
-use forebay_proto::v1::LeasedDirectory;
 use forebay_types::{Code, Level, RequestId};
 use std::{
+    cell::LazyCell,
     sync::{Arc, Weak},
     time::{SystemTime, UNIX_EPOCH},
 };
@@ -90,7 +93,26 @@ impl Proposer {
         let bytes = postcard::to_allocvec(&proposals)
             .map_err(|e| Error::new(Code::Internal, format!("cannot encode a command: {e}")))?;
         let outcomes = self.raft.propose(bytes.into()).await.map_err(refused)?;
+        self.notify(&proposals, &outcomes).await;
         Ok(outcomes.into_iter().map(|outcome| outcome.reply).collect())
+    }
+
+    /// Waits until every other client would see the changes of names at its next `open`.
+    async fn notify(&self, proposals: &[Proposal], outcomes: &[Outcome]) {
+        let hub = self.machine.hub();
+        let mut awaited = Vec::new();
+        for (proposal, outcome) in proposals.iter().zip(outcomes) {
+            let effect = Effect::of(&proposal.command);
+            if effect == Effect::None {
+                continue;
+            }
+            let author = proposal.request.map(|request| request.session);
+            let is_move = LazyCell::new(|| effect.is_move(&self.machine.meta()));
+            for (dir, _) in &outcome.invalidated.entries {
+                awaited.extend(hub.give_notice(*dir, author, || *is_move));
+            }
+        }
+        hub.await_confirmations(awaited).await;
     }
 }
 
@@ -134,10 +156,6 @@ impl Journal for Proposer {
 
     fn invalidate(&self, invalidated: &Invalidated) {
         self.machine.hub().invalidate(invalidated);
-    }
-
-    fn announce(&self, leased: LeasedDirectory) {
-        self.machine.hub().announce(&leased);
     }
 }
 

@@ -9,18 +9,18 @@
 //! Messages say up to which index of the journal they have reported everything. A client catches up by waiting for the
 //! index of the latest change ([`Hub::catch_up`]).
 
+use super::notices::Notices;
 use forebay_meta::Invalidated;
-use forebay_proto::v1;
+use forebay_proto::{NOTICE_PATIENCE, v1};
 use forebay_service::Shutdown;
-use forebay_types::{Level, SessionId};
+use forebay_types::{Ino, Level, SessionId};
 use futures::{Stream, stream};
 use parking_lot::Mutex;
 use std::{
-    collections::BTreeMap,
     sync::{Arc, Weak},
     time::Duration,
 };
-use tokio::{sync::Notify, time::Instant};
+use tokio::{sync::Notify, time::{Instant, timeout}};
 
 /// How often an empty message is sent as a heartbeat while there are few streams …
 const SHORTEST_SILENCE: Duration = Duration::from_secs(2);
@@ -34,6 +34,9 @@ const MOST: u32 = 1_000;
 /// How long a change may wait that its subscriber knows already. The response to the change may have been lost.
 const ECHO_DELAY: Duration = Duration::from_millis(10);
 
+/// How soon a change that waits for a subscriber sees that its stream has ended.
+const HANG_UP: Duration = Duration::from_millis(50);
+
 /// Most names and inodes that wait for a subscriber.
 const PENDING_MAX: usize = 16_384;
 
@@ -43,7 +46,12 @@ const MESSAGE_MAX: usize = 4_096;
 #[derive(Default)]
 pub(crate) struct Hub {
     state: Mutex<State>,
+    /// A notice is no longer awaited.
+    confirmed: Notify,
 }
+
+/// A notice for which a change waits.
+pub(crate) struct Awaited(Weak<Subscriber>, u64);
 
 #[derive(Default)]
 struct State {
@@ -51,8 +59,8 @@ struct State {
     /// No change that was applied here has a higher index in the journal.
     latest: u64,
     level: Level,
-    /// The directories with write leases.
-    leases: BTreeMap<u64, v1::LeasedDirectory>,
+    /// The serial number of the last notice.
+    noticed: u64,
 }
 
 /// What one command has changed.
@@ -70,6 +78,8 @@ pub(crate) struct Change<'a> {
 struct Subscriber {
     pending: Mutex<Pending>,
     arrived: Notify,
+    /// `None`: its version does not confirm them.
+    notices: Option<Mutex<Notices>>,
 }
 
 #[derive(Default)]
@@ -134,27 +144,72 @@ impl Hub {
         });
     }
 
-    /// Reports who has write leases on a directory. Directory 0 ends all.
-    pub(crate) fn announce(&self, leased: &v1::LeasedDirectory) {
+    /// Tells the other subscribers that `author` has changed a name in a directory, unless they expect that.
+    pub(crate) fn give_notice(
+        &self,
+        dir: Ino,
+        author: Option<SessionId>,
+        is_move: impl Fn() -> bool,
+    ) -> Vec<Awaited> {
         let mut state = self.state.lock();
-        let mut all = std::mem::take(&mut state.leases);
-        match (leased.dir, leased.holders.len()) {
-            (0, _) => all.clear(),
-            (dir, 0) => drop(all.remove(&dir)),
-            (dir, _) => drop(all.insert(dir, leased.clone())),
-        }
-        state.update_all(|_, pending| {
-            let waiting = &mut pending.changes.leases;
-            waiting.push(leased.clone());
-            if waiting.len() > all.len() + PENDING_MAX {
-                *waiting = [v1::LeasedDirectory::default()]
-                    .into_iter()
-                    .chain(all.values().cloned())
-                    .collect();
+        state.noticed += 1;
+        let now = Instant::now();
+        let others = state.subscribers.iter();
+        let others = others.filter(|(session, _)| Some(*session) != author);
+        let notify = |(_, weak): &(SessionId, Weak<Subscriber>)| {
+            let subscriber = weak.upgrade()?;
+            let new = v1::Notice {
+                dir: dir.0,
+                serial: state.noticed,
+                is_move: is_move(),
+            };
+            let mut notices = subscriber.notices.as_ref()?.lock();
+            let serial = notices.cover(new, now);
+            if serial == new.serial {
+                subscriber.update(|pending| pending.add_notice(new));
             }
-            pending.is_urgent = true;
-        });
-        state.leases = all;
+            let is_awaited = notices.is_awaited(serial);
+            is_awaited.then(|| Awaited(weak.clone(), serial))
+        };
+        others.filter_map(notify).collect()
+    }
+
+    /// Waits until each notice is confirmed, its stream has ended, or its subscriber counts as silent.
+    pub(crate) async fn await_confirmations(&self, mut awaited: Vec<Awaited>) {
+        let deadline = Instant::now() + NOTICE_PATIENCE;
+        while !awaited.is_empty() {
+            let confirmed = self.confirmed.notified();
+            let is_overdue = Instant::now() >= deadline;
+            awaited.retain(|Awaited(subscriber, serial)| {
+                let subscriber = subscriber.upgrade();
+                let Some(notices) = subscriber.as_ref().and_then(|it| it.notices.as_ref()) else {
+                    return false;
+                };
+                let mut notices = notices.lock();
+                if is_overdue && notices.is_awaited(*serial) {
+                    notices.set_silent(true);
+                }
+                notices.is_awaited(*serial)
+            });
+            if !awaited.is_empty() {
+                let _ = timeout(HANG_UP, confirmed).await;
+            }
+        }
+    }
+
+    /// Ends the wait for notices. `has_called`: the subscriber itself has done that.
+    pub(crate) fn confirm(&self, session: SessionId, serials: &[u64], has_called: bool) {
+        for subscriber in self.state.lock().of(session) {
+            if let Some(mut notices) = subscriber.notices.as_ref().map(Mutex::lock) {
+                notices.confirm(serials);
+                if has_called {
+                    notices.set_silent(false);
+                }
+            }
+        }
+        if !serials.is_empty() {
+            self.confirmed.notify_waiters();
+        }
     }
 
     /// Reports the feature level of the cluster if it has changed.
@@ -171,8 +226,7 @@ impl Hub {
     /// The index by which a stream has reported everything that was published so far. Sends what waits for `session`.
     pub(crate) fn catch_up(&self, session: SessionId) -> u64 {
         let state = self.state.lock();
-        let own = state.subscribers.iter().filter(|(of, _)| *of == session);
-        for subscriber in own.filter_map(|(_, subscriber)| subscriber.upgrade()) {
+        for subscriber in state.of(session) {
             subscriber.update(|pending| pending.is_urgent |= !pending.is_empty());
         }
         state.latest
@@ -184,22 +238,23 @@ impl Hub {
     }
 
     /// Everything that is published after the call. The first message is sent at once, so that the subscriber
-    /// knows when its subscription is active.
+    /// knows when its subscription is active. `known`: the highest level that it knows.
     pub(crate) fn subscribe(
         &self,
         session: SessionId,
+        known: Level,
         shutdown: Shutdown,
     ) -> impl Stream<Item = v1::Invalidation> + Send + 'static + use<> {
         let subscriber = Arc::new(Subscriber {
             pending: Mutex::default(),
             arrived: Notify::new(),
+            notices: (known >= Level::OUTBOX).then(Mutex::default),
         });
         let (many, first) = {
             let mut state = self.state.lock();
             let first = v1::Invalidation {
                 reported: state.latest,
                 level: state.level.0,
-                leases: state.leases.values().cloned().collect(),
                 ..v1::Invalidation::default()
             };
             let subscribers = &mut state.subscribers;
@@ -226,6 +281,11 @@ impl Hub {
 }
 
 impl State {
+    fn of(&self, session: SessionId) -> impl Iterator<Item = Arc<Subscriber>> {
+        let own = self.subscribers.iter().filter(move |(of, _)| *of == session);
+        own.filter_map(|(_, subscriber)| subscriber.upgrade())
+    }
+
     /// Changes what waits for each subscriber, and forgets those that have hung up.
     fn update_all(&mut self, change: impl Fn(SessionId, &mut Pending)) {
         self.subscribers.retain(|(session, subscriber)| {
@@ -293,7 +353,7 @@ impl Pending {
                 all: true,
                 reported: index,
                 level: pending.level,
-                leases: std::mem::take(&mut pending.leases),
+                notices: std::mem::take(&mut pending.notices),
                 ..v1::Invalidation::default()
             };
             self.is_urgent = true;
@@ -315,6 +375,14 @@ impl Pending {
         pending
             .inodes
             .extend(invalidated.inodes.iter().map(|ino| ino.0));
+    }
+
+    /// A subscriber that is too slow for it has to catch up in any case.
+    fn add_notice(&mut self, notice: v1::Notice) {
+        if self.changes.notices.len() < PENDING_MAX {
+            self.changes.notices.push(notice);
+        }
+        self.is_urgent = true;
     }
 
     fn add_uploaded(&mut self, invalidated: &Invalidated, index: u64) {
@@ -350,7 +418,7 @@ fn silence(streams: usize) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use forebay_types::{Ino, Name};
+    use forebay_types::Name;
     use futures::{FutureExt, StreamExt};
 
     const OWN: SessionId = SessionId(1);
@@ -378,7 +446,7 @@ mod tests {
     #[tokio::test]
     async fn only_changes_of_the_session_are_flagged_and_catching_up_sends_them() {
         let hub = Hub::new();
-        let mut stream = Box::pin(hub.subscribe(OWN, Shutdown::new()));
+        let mut stream = Box::pin(hub.subscribe(OWN, Level::HIGHEST, Shutdown::new()));
         stream.next().await;
         publish(&hub, &change(1, 1), 4, Some(OWN));
         publish(&hub, &Invalidated::default(), 5, None);
@@ -394,7 +462,7 @@ mod tests {
     #[tokio::test]
     async fn a_new_level_is_reported_even_if_changes_are_lost() {
         let hub = Hub::new();
-        let mut stream = Box::pin(hub.subscribe(OWN, Shutdown::new()));
+        let mut stream = Box::pin(hub.subscribe(OWN, Level::HIGHEST, Shutdown::new()));
         stream.next().await;
         hub.set_level(Level(1));
         hub.publish_all(9);
@@ -406,7 +474,7 @@ mod tests {
     async fn subscribers_hear_what_is_published_after_they_came() {
         let hub = Hub::new();
         publish(&hub, &change(1, 1), 1, None);
-        let mut stream = Box::pin(hub.subscribe(OWN, Shutdown::new()));
+        let mut stream = Box::pin(hub.subscribe(OWN, Level::HIGHEST, Shutdown::new()));
         let first = stream.next().await.unwrap();
         assert_eq!((first.inodes.len(), first.reported), (0, 1));
         publish(&hub, &change(2, 1), 7, None);
@@ -420,7 +488,7 @@ mod tests {
     async fn only_what_a_subscriber_knows_is_delayed() {
         let hub = Hub::new();
         let [mut own, mut other] =
-            [OWN, SessionId(2)].map(|session| Box::pin(hub.subscribe(session, Shutdown::new())));
+            [OWN, SessionId(2)].map(|session| Box::pin(hub.subscribe(session, Level::HIGHEST, Shutdown::new())));
         own.next().await;
         other.next().await;
         publish(&hub, &change(1, 1), 1, Some(OWN));
@@ -436,7 +504,7 @@ mod tests {
     #[tokio::test]
     async fn a_slow_subscriber_gets_an_invalidation_of_everything() {
         let hub = Hub::new();
-        let mut stream = Box::pin(hub.subscribe(OWN, Shutdown::new()));
+        let mut stream = Box::pin(hub.subscribe(OWN, Level::HIGHEST, Shutdown::new()));
         stream.next().await;
         for _ in 0..3 {
             publish(&hub, &change(1, PENDING_MAX / 2), 1, None);
@@ -451,7 +519,7 @@ mod tests {
     #[tokio::test]
     async fn large_changes_come_in_several_messages() {
         let hub = Hub::new();
-        let mut stream = Box::pin(hub.subscribe(OWN, Shutdown::new()));
+        let mut stream = Box::pin(hub.subscribe(OWN, Level::HIGHEST, Shutdown::new()));
         stream.next().await;
         publish(&hub, &change(1, MESSAGE_MAX * 2), 1, None);
         let mut received = 0;
@@ -474,7 +542,7 @@ mod tests {
     async fn silence_is_broken_by_heartbeats_and_the_end_by_shutdown() {
         let hub = Hub::new();
         let shutdown = Shutdown::new();
-        let mut stream = Box::pin(hub.subscribe(OWN, shutdown.clone()));
+        let mut stream = Box::pin(hub.subscribe(OWN, Level::HIGHEST, shutdown.clone()));
         stream.next().await;
         let before = std::time::Instant::now();
         assert_eq!(stream.next().await.unwrap(), v1::Invalidation::default());

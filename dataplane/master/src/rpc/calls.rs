@@ -254,8 +254,10 @@ impl Calls {
                 continue;
             }
             if let Request::CatchUp(asked) = &what {
+                let session = SessionId(asked.session);
+                self.hub.confirm(session, &asked.confirmed, true);
                 let answer = v1::CatchUpResponse {
-                    index: self.hub.catch_up(SessionId(asked.session)),
+                    index: self.hub.catch_up(session),
                     level: tree.meta().level().0,
                     applied: tree.meta().applied(),
                 };

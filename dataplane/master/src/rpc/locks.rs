@@ -250,6 +250,7 @@ impl locks_server::Locks for LockService {
             enabled: has_cluster_locks(meta, dir)?
                 || mounts.iter().any(|spec| spec.has_cluster_locks()),
             has_snapshots: !mounts.is_empty() && mounts.iter().all(|spec| spec.has_snapshots()),
+            is_writable: !mounts.is_empty(),
         }))
     }
 

@@ -197,7 +197,8 @@ impl Metadata for MetadataService {
         admit_version(level, format!("the FUSE host {name}"))?;
         let presence = term.upgrade.hosts.enter(name, level);
         let (authorizer, mut filter) = (self.authorizer.clone(), WatchFilter::default());
-        let changes = self.hub.subscribe(session, term.shutdown.clone());
+        let hub = self.hub.clone();
+        let changes = hub.subscribe(session, level, term.shutdown.clone());
         let mut lost_below = term
             .namespace
             .meta()
@@ -206,7 +207,10 @@ impl Metadata for MetadataService {
         let changes = changes.map(move |mut message| {
             let _lives_with_the_stream = &presence;
             if let Some(node) = authorizer.restrict(node.as_deref()) {
-                filter.apply(&node, &mut message);
+                let hidden = filter.apply(&node, &mut message);
+                if !hidden.is_empty() {
+                    hub.confirm(session, &hidden, false);
+                }
             }
             message.lost_below = std::mem::take(&mut lost_below);
             message
@@ -216,7 +220,7 @@ impl Metadata for MetadataService {
         let proven = changes.then(move |message| {
             let leadership = leadership.clone();
             async move {
-                if message.index == 0 && !message.all && message.leases.is_empty() {
+                if message.index == 0 && !message.all && message.notices.is_empty() {
                     leadership.confirmed_term().await?;
                 }
                 Ok(message)

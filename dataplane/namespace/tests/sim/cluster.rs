@@ -17,7 +17,6 @@ use forebay_namespace::{
     start::Start,
     term::Term,
 };
-use forebay_proto::v1::LeasedDirectory;
 use forebay_service::Shutdown;
 use forebay_types::{Code, Ino, Level, MountSpec, Op, RequestId};
 use forebay_ufs::Union;
@@ -126,7 +125,6 @@ impl Journal for Ports {
 
     fn invalidate(&self, _: &Invalidated) {}
 
-    fn announce(&self, _: LeasedDirectory) {}
 }
 
 pub(crate) struct Cluster {

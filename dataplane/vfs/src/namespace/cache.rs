@@ -301,6 +301,13 @@ impl MetaCache {
         })
     }
 
+    /// Where a file was when its answer arrived.
+    pub(super) fn directory_of(&self, ino: Ino) -> Option<Ino> {
+        let listed = self.listings.with_inode(ino, None);
+        let listed = listed.map(|(listing, _)| listing.value.directory.ino);
+        listed.or_else(|| self.files.get(&ino)?.value.dir)
+    }
+
     pub(super) fn listing(&self, dir: Ino, trust: Trust) -> Option<Leased<Arc<Listing>>> {
         self.trusted(self.listings.get(dir, trust.time())?, trust)
     }

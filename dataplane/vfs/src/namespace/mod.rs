@@ -16,8 +16,8 @@ mod change_log;
 mod entries;
 mod fetch;
 mod fetch_listing;
-mod leased;
 mod listing;
+mod notices;
 mod progress;
 mod reachability;
 mod readable;
@@ -211,9 +211,14 @@ impl Namespace {
             return Ok(());
         };
         let ask = || {
-            let (calls, session) = (master.calls(), session.id().0);
-            async move { calls.catch_up(v1::CatchUpRequest { session }).await }
+            let calls = master.calls();
+            let request = v1::CatchUpRequest {
+                session: session.id().0,
+                confirmed: Vec::new(),
+            };
+            async move { calls.catch_up(request).await }
         };
+        let asked = Instant::now();
         let answer = master.retrying("catch up", ask).await?;
         // Until the stream is open again, the last known answers would serve.
         let reopened = timeout(Watch::SILENCE, view.reachability.changed(true)).await;
@@ -222,6 +227,7 @@ impl Namespace {
             return Err(Error::new(Code::Unavailable, text));
         }
         view.reach(answer.index).await;
+        view.notices.caught_up(asked);
         Ok(())
     }
 

@@ -4,8 +4,8 @@ use super::{
     behavior::Behaviors,
     cache::{MetaCache, Trust},
     change_log::{MetadataChange, UNKNOWN_INDEX},
-    leased::LeasedDirectories,
     listing::spill::Spills,
+    notices::Notices,
     progress::Progress,
     reachability::Reachability,
     readable::Verdicts,
@@ -42,7 +42,7 @@ pub(super) struct View {
     pub(super) cache: MetaCache,
     pub(super) reachability: Reachability,
     pub(super) progress: Progress,
-    pub(super) leased: LeasedDirectories,
+    pub(super) notices: Notices,
     pub(super) behaviors: Behaviors,
     pub(super) verdicts: Verdicts,
     pub(super) spills: Spills,
@@ -60,7 +60,7 @@ impl View {
             cache: MetaCache::new(cache_bytes),
             reachability: Reachability::default(),
             progress: Progress::new(),
-            leased: LeasedDirectories::default(),
+            notices: Notices::new(),
             invalidations: broadcast::Sender::new(BACKLOG),
         }
     }
@@ -103,15 +103,14 @@ impl View {
     }
 
     /// Applies changes that the master reports: first here, then at the receivers of invalidations.
-    pub(super) fn apply(&self, mut message: v1::Invalidation) {
-        let (reported, leases) = (message.reported, std::mem::take(&mut message.leases));
+    pub(super) fn apply(&self, message: v1::Invalidation) {
+        let reported = message.reported;
+        self.notices.hear(&message);
         if message.all {
             self.distrust_all();
         } else {
             self.apply_changes(message);
         }
-        // Last, because a lease ends after its files were published.
-        self.leased.apply(leases);
         self.progress.advance(reported);
     }
 

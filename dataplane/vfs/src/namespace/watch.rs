@@ -6,7 +6,7 @@ use forebay_client::{
     Session, Watch,
     call::{backoff, share},
 };
-use forebay_proto::v1::LeasedDirectory;
+use forebay_proto::v1::CatchUpRequest;
 use forebay_types::Ino;
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
@@ -18,7 +18,7 @@ const SPREAD: Duration = Duration::from_secs(1);
 pub(super) async fn run(view: Arc<View>, session: Session, mut stream: Watch) {
     let mut left_at = None;
     loop {
-        let why = follow(&view, &mut stream, left_at).await;
+        let why = follow(&view, &session, &mut stream, left_at).await;
         left_at = view.progress.stop().or(left_at);
         tracing::info!(master = %view.master.address(), why, "lost the connection to the master; metadata is not cached until it is restored");
         view.lost();
@@ -34,9 +34,9 @@ pub(super) async fn run(view: Arc<View>, session: Session, mut stream: Watch) {
 }
 
 /// `left_at`: the index that the previous stream has reached, if there was one.
-async fn follow(view: &View, stream: &mut Watch, mut left_at: Option<u64>) -> String {
+async fn follow(view: &View, session: &Session, stream: &mut Watch, mut left_at: Option<u64>) -> String {
     loop {
-        let mut message = match stream.next(view.reachability.suspected()).await {
+        let message = match stream.next(view.reachability.suspected()).await {
             Ok(message) => message,
             Err(why) => return why,
         };
@@ -46,10 +46,16 @@ async fn follow(view: &View, stream: &mut Watch, mut left_at: Option<u64>) -> St
                 // The receivers have missed the changes between the two streams.
                 view.invalidate_all();
             }
-            message.leases.insert(0, LeasedDirectory::default());
             view.progress.restart();
         }
+        let confirmed: Vec<_> = message.notices.iter().map(|it| it.serial).collect();
         view.apply(message);
+        if !confirmed.is_empty() {
+            let calls = view.master.calls();
+            let session = session.id().0;
+            // If it fails, the writer waits until the leader gives up.
+            tokio::spawn(async move { calls.catch_up(CatchUpRequest { session, confirmed }).await });
+        }
     }
 }
 

@@ -192,11 +192,6 @@ impl Namespace {
         Ok(attr)
     }
 
-    /// Whether another volume than `holder` writes in a directory, or has done so just now.
-    pub(crate) fn has_other_writers(&self, dir: Ino, holder: u64) -> bool {
-        self.view.leased.has_other(dir, holder)
-    }
-
     /// An index that the journal has reached.
     pub(crate) fn index(&self) -> u64 {
         self.view.progress.reported()

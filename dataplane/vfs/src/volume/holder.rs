@@ -15,8 +15,7 @@ use tokio::{
     time::Instant,
 };
 
-/// How long a lease outlasts the last new file of its directory. More files will probably follow, and the news of a new lease
-/// may reach another node after the `close`.
+/// How long a lease outlasts the last new file of its directory. More files will probably follow.
 const LINGER: Duration = Duration::from_secs(1);
 
 pub(super) struct Holder {
@@ -48,7 +47,7 @@ pub(super) struct Parked<'a>(&'a Holder, BTreeSet<DraftId>);
 impl Holder {
     /// `None`: it has no successor.
     pub(super) fn new(seed: Option<u64>) -> Holder {
-        // Other nodes learn a part of the id. A successor of any version must derive the same one.
+        // A successor of any version must derive the same one.
         let id = seed.map_or_else(
             || RandomState::new().hash_one(0),
             |seed| SipHasher13::new().hash(&seed.to_le_bytes()),

@@ -87,14 +87,7 @@ impl Volume {
         if let Some(draft) = self.unless_superseded(shown, (dir, name)).await {
             return Ok(written(draft));
         }
-        // First, because a lease ends when its files are published.
-        let is_shared = self.namespace().has_other_writers(dir, self.holder.id);
-        let mut found = published.await?;
-        if is_shared && found.value.is_none() && self.context.locks.is_some() {
-            // The message about a file that another node has just closed may be under way.
-            Box::pin(self.catch_up()).await;
-            found = self.vfs().lookup(dir, name).await?;
-        }
+        let found = published.await?;
         let linked = || {
             self.drafts
                 .with_serial(found.value.filter(is_linked)?.serial, false)
@@ -109,15 +102,6 @@ impl Volume {
         });
         let valid = found.valid;
         Ok(Leased { value, valid })
-    }
-
-    /// Without masters, the last known answers serve.
-    async fn catch_up(&self) {
-        tokio::select! {
-            biased;
-            () = self.namespace().cut_off() => {}
-            _ = self.namespace().catch_up() => {}
-        }
     }
 
     /// A directory, with the files that the masters do not know yet. `number` gives those their inode numbers.

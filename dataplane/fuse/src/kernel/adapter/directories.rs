@@ -34,6 +34,9 @@ impl Adapter {
         let invalidations = self.invalidations.clone();
         let walks = self.walks.clone();
         self.serve(Op::OpenDir, request, async move {
+            if let Err(failure) = fs.check_directory_path(request.thread, request.ino) {
+                return fail(&fs, Op::OpenDir, &failure, reply);
+            }
             // The `opendir` of C libraries sets this flag.
             if !flags.contains(OFlags::NONBLOCK)
                 && let Some(handle) = fs.directories.open_unread(request.ino)

@@ -194,6 +194,12 @@ impl Adapter {
         );
         let quiet = flag_if(writer.is_none(), self.no_flush());
         self.serve(Op::Open, request, async move {
+            if let Err(failure) = fs.check_path(request.thread, node).await {
+                if writer.is_some() {
+                    fs.expect_second_open(request.thread, flags).await;
+                }
+                return fail(&fs, Op::Open, &failure, reply);
+            }
             // Boxed, because it is large.
             let opened = match Box::pin(fs.open_draft(node, access)).await {
                 Ok(Some(opened)) => opened,
@@ -236,6 +242,9 @@ impl Adapter {
         let marker = self.array_markers.get(&request.ino);
         let invalidations = marker.map(|()| self.invalidations.clone());
         self.serve(Op::Open, request, async move {
+            if let Err(failure) = fs.check_path(request.thread, request.ino).await {
+                return fail(&fs, Op::Open, &failure, reply);
+            }
             // The kernel must forget the replaced chunks of an array. During the lookup, it had locked their directory.
             if let Some(invalidations) = invalidations {
                 Box::pin(invalidations.flush(None)).await;

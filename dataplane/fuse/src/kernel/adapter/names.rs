@@ -62,6 +62,7 @@ impl Adapter {
                 Some(Found {
                     attr,
                     is_draft: true,
+                    ..
                 }) => {
                     reply.value(&EntryOut::new(
                         attr.ino.0,
@@ -82,8 +83,8 @@ impl Adapter {
                     fs.record_lease(parent, &name, lease);
                     reply.value(&entry(&fs, &attr, lease, valid));
                 }
-                // In a writable mount, each new file would need an invalidation.
-                None if fs.is_writable() || lease.is_zero() => reply.error(libc::ENOENT),
+                // The kernel would learn of a new file only after its `close` has returned.
+                None if fs.is_shared() || lease.is_zero() => reply.error(libc::ENOENT),
                 None => {
                     fs.record_lease(parent, &name, lease);
                     reply.value(&EntryOut::new(0, Stat::default(), lease, lease));

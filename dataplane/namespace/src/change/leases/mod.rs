@@ -8,11 +8,10 @@ mod table;
 use super::key_locks::{KeyGuard, KeyLocks, Subtree};
 use crate::{
     error::{Error, Result},
-    ports::Journal,
     start::Start,
 };
 use forebay_meta::Meta;
-use forebay_proto::v1::{HoldRequest, HoldResponse, LeaseRequest, LeasedDirectory, RecallState};
+use forebay_proto::v1::{HoldRequest, HoldResponse, LeaseRequest, RecallState};
 use forebay_service::Shutdown;
 use forebay_types::{Code, Ino, MountId};
 use parking_lot::Mutex;
@@ -35,7 +34,6 @@ const MAX_LEASES: usize = 100_000;
 
 pub struct Leases {
     meta: Arc<Meta>,
-    journal: Arc<dyn Journal>,
     table: Mutex<Table>,
     /// A holder has answered, or was lost.
     answered: Notify,
@@ -87,7 +85,6 @@ impl Leases {
         };
         let leases = Arc::new(Leases {
             meta: start.meta.clone(),
-            journal: start.journal.clone(),
             table: Mutex::new(table),
             answered: Notify::new(),
             closed: Arc::default(),
@@ -96,24 +93,14 @@ impl Leases {
             has_predecessor: start.has_predecessor,
             shutdown: start.shutdown.clone(),
         });
-        start.journal.announce(LeasedDirectory::default());
         let swept = leases.clone();
         start.shutdown.spawn(async move {
             loop {
                 sleep(TICK).await;
-                swept.update(|table| swept.expire(table));
+                swept.expire(&mut swept.table.lock());
             }
         });
         leases
-    }
-
-    fn update<T>(&self, change: impl FnOnce(&mut Table) -> T) -> T {
-        let mut table = self.table.lock();
-        let result = change(&mut table);
-        for leased in table.news.drain(..) {
-            self.journal.announce(leased);
-        }
-        result
     }
 
     fn expire(&self, table: &mut Table) {
@@ -175,7 +162,7 @@ impl Leases {
 
     /// To be called before the key of a file in the directory is read. `Renaming`: that is about to change.
     pub fn grant(&self, request: LeaseRequest, dir: Ino) -> Result<()> {
-        self.update(|table| self.try_grant(table, request, dir))?;
+        self.try_grant(&mut self.table.lock(), request, dir)?;
         // The call may have waited for its removal.
         self.meta
             .path(dir)?
@@ -201,7 +188,8 @@ impl Leases {
         let (dirs, mut has_lapsed): (BTreeSet<_>, _) =
             (report.dirs.into_iter().map(Ino).collect(), false);
         let known: BTreeSet<_> = report.recalls.iter().map(|state| state.id).collect();
-        let recalled = self.update(|table| {
+        let recalled = {
+            let table = &mut *self.table.lock();
             table.release(holder, |dir, last| last <= serial && !dirs.contains(&dir));
             for dir in dirs {
                 if !table
@@ -225,7 +213,7 @@ impl Leases {
                 .keys()
                 .eq(&known)
                 .then(|| holder.recalled.clone().notified_owned())
-        });
+        };
         if let Some(recalled) = recalled.filter(|_| !has_lapsed) {
             let _ = timeout(POLL, recalled).await;
         }

@@ -1,6 +1,6 @@
 //! Who has write leases on which directories, and what they are being asked. Pure.
 
-use forebay_proto::v1::{LeasedDirectory, Recall, RecallState};
+use forebay_proto::v1::{Recall, RecallState};
 use forebay_types::Ino;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,8 +13,6 @@ pub(super) struct Table {
     pub(super) holders: BTreeMap<u64, Holder>,
     pub(super) dirs: BTreeMap<Ino, BTreeSet<u64>>,
     pub(super) last_recall: u64,
-    /// What clients have yet to be told.
-    pub(super) news: Vec<LeasedDirectory>,
 }
 
 pub(super) struct Holder {
@@ -42,7 +40,7 @@ impl Table {
     pub(super) fn grant(&mut self, id: u64, dir: Ino, serial: u64, now: Instant) {
         let last = self.meet(id, now).dirs.entry(dir).or_default();
         *last = serial.max(*last);
-        self.change(dir, |holders| holders.insert(id));
+        self.dirs.entry(dir).or_default().insert(id);
     }
 
     /// Ends the chosen leases of a holder, and returns their directories.
@@ -56,23 +54,13 @@ impl Table {
             .map(|(dir, _)| dir)
             .collect();
         for dir in &ended {
-            self.change(*dir, |holders| holders.remove(&id));
+            let holders = self.dirs.entry(*dir).or_default();
+            holders.remove(&id);
+            if holders.is_empty() {
+                self.dirs.remove(dir);
+            }
         }
         ended
-    }
-
-    fn change(&mut self, dir: Ino, change: impl FnOnce(&mut BTreeSet<u64>) -> bool) {
-        let all = self.dirs.entry(dir).or_default();
-        // Two are enough for anybody to know that there is another.
-        if change(all) && all.len() <= 2 {
-            self.news.push(LeasedDirectory {
-                dir: dir.0,
-                holders: all.iter().map(|id| *id as u32).collect(),
-            });
-        }
-        if all.is_empty() {
-            self.dirs.remove(&dir);
-        }
     }
 
     /// Asks the holders of directories, other than `except`. Returns the id of the recall, and whom it concerns.
