@@ -1,4 +1,4 @@
-"""What the store gets of large uploads: which checksum, and when (decision 74)."""
+"""What the store gets of large uploads: which checksum, and when (docs/internals/writing.md)."""
 
 import base64
 import hashlib

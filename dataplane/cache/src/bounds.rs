@@ -1,4 +1,4 @@
-//! What limits the cache beside the bytes of its tiers: memory, inodes, and the share of one file (decision 69).
+//! What limits the cache beside the bytes of its tiers: memory, inodes, and the share of one file.
 
 use crate::{
     CachedFile, Error, Store, TierStatus,

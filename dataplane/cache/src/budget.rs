@@ -1,4 +1,4 @@
-//! The memory for what the store knows about its files. It limits their number (decision 69).
+//! The memory for what the store knows about its files. It limits their number (`docs/internals/reading.md`).
 
 use std::sync::{
     Arc,

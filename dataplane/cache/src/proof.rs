@@ -1,4 +1,4 @@
-//! Ties cached bytes to their object and its version (decision 59), in case the id of a file gets a second meaning.
+//! Ties cached bytes to their object and its version, in case the id of a file gets a second meaning.
 //!
 //! Renames and moves change key and fingerprint, and keep the id. The store follows any such change if it has seen the former
 //! ones under the same registration with the masters, because their state cannot have been replaced in between.

@@ -1,4 +1,4 @@
-//! The decisions of a writer that uploads a file and then publishes it (decision 63). Pure.
+//! The decisions of a writer that uploads a file and then publishes it (`docs/internals/writing.md`). Pure.
 
 use forebay_types::{Code, Fingerprint};
 

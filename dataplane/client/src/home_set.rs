@@ -1,4 +1,4 @@
-//! The workers among which a reader finds the homes of files: all of them, or those of a zone (decision 99). Pure.
+//! The workers among which a reader finds the homes of files: all of them, or those of a zone. Pure.
 
 use crate::{
     WorkerInfo,

@@ -1,5 +1,5 @@
 //! Chooses the home workers of a file: rendezvous hashing, weighted by capacity. The same ranking, read as a binary
-//! tree, is the path of a broadcast (decision 43). Pure.
+//! tree, is the path of a broadcast (`docs/internals/reading.md`). Pure.
 //!
 //! Thaler and Ravishankar, "Using name-based mappings to increase hit rates", IEEE/ACM
 //! Transactions on Networking 6(1), 1998; weights after Schindelhauer and Schomaker, "Weighted

@@ -1,4 +1,4 @@
-//! The streams on which a worker answers reads. They stay open, so a read costs no call (decision 98).
+//! The streams on which a worker answers reads. They stay open, so a read costs no call (`docs/internals/reading.md`).
 //!
 //! A stream has one reader at a time. So a read that waits for a store or a disk delays no other.
 

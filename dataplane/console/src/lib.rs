@@ -1,4 +1,4 @@
-//! The console: a JSON API on clusters, and web pages that show the same answers (decision 58).
+//! The console: a JSON API on clusters, and web pages that show the same answers (`docs/internals/architecture.md`).
 //!
 //! Its host says what the caller may see ([`Backend`]). `api` asks the masters about that alone, and returns [`views`].
 //! [`tables`] arranges those for pages and terminals alike.

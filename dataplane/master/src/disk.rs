@@ -1,4 +1,4 @@
-//! Warns before the metadata fills its disk, and then refuses names while there is room to go on (decision 71).
+//! Warns before the metadata fills its disk, and then refuses names while there is room to go on.
 //!
 //! The measure is what the master takes of the space that it could have, so others on a shared disk count only by what
 //! they leave.

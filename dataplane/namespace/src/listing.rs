@@ -1,4 +1,4 @@
-//! What listings have for clients that open cached files without asking again (decision 70).
+//! What listings have for clients that open cached files without asking again (`docs/internals/reading.md`).
 
 use crate::{error::Result, sync::Asker, tree::Namespace};
 use forebay_meta::{DirEntry, Tagged};

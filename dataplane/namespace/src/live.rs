@@ -1,4 +1,4 @@
-//! Tells clients which files are live, and which of their versions continue each other (decision 67).
+//! Tells clients which files are live, and which of their versions continue each other (`docs/internals/writing.md`).
 
 use crate::error::Result;
 use forebay_meta::Meta;

@@ -1,4 +1,4 @@
-//! Keeps a deletion or replacement from destroying a version that the cache has hidden (decision 107).
+//! Keeps a deletion or replacement from destroying a version that the cache has hidden (`docs/internals/writing.md`).
 
 use crate::{
     error::{Error, Result},

@@ -1,4 +1,4 @@
-//! gRPC calls whose bytes are frames of the HTTP body, without the copies of a codec (decision 72).
+//! gRPC calls whose bytes are frames of the HTTP body, without the copies of a codec (`docs/internals/reading.md`).
 //!
 //! On the wire they are ordinary streams of messages, whose field 1 has the bytes. So either side may use generated code
 //! instead.

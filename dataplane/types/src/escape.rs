@@ -1,4 +1,4 @@
-//! Names for the parts of keys that a file system cannot show (decision 83).
+//! Names for the parts of keys that a file system cannot show (`docs/internals/metadata.md`).
 //!
 //! | The key has | Its name | Example |
 //! |---|---|---|

@@ -1,4 +1,4 @@
-//! Keys of object stores that are no paths (decision 83).
+//! Keys of object stores that are no paths (`docs/internals/metadata.md`).
 
 use crate::{Name, NameError};
 

@@ -11,7 +11,7 @@ pub struct Proof {
     pub version: u32,
 }
 
-/// Stands for a reference in listings: a worker that computes the same for its cached file needs none (decision 70).
+/// Stands for a reference in listings: a worker that computes the same for its cached file needs none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tag(pub NonZeroU32);
 

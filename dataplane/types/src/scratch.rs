@@ -1,4 +1,4 @@
-//! Names the content of a file in a scratch mount (decision 4). One worker holds it, and it never changes.
+//! Names the content of a file in a scratch mount. One worker holds it, and it never changes.
 
 use crate::{Fingerprint, MountId, WorkerId};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The rules for modes and owners that directories and HDFS have in common (decision 110). Pure.
+//! The rules for modes and owners that directories and HDFS have in common (`docs/internals/metadata.md`). Pure.
 
 use crate::options::Options;
 use forebay_types::mount_option::{FILE_MODE, GID, UID};

@@ -1,4 +1,4 @@
-//! What a copy of an object keeps besides its bytes (decision 65). Pure.
+//! What a copy of an object keeps besides its bytes (`docs/internals/writing.md`). Pure.
 
 use forebay_types::{
     Fingerprint,

@@ -1,4 +1,4 @@
-//! Moves the readers of a live file on to versions that only appends have made of theirs (decision 67).
+//! Moves the readers of a live file on to versions that only appends have made of theirs (`docs/internals/writing.md`).
 
 use crate::{data::Data, handle::ReadHandle, vfs::Vfs};
 use forebay_client::Result;

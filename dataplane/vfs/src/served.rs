@@ -1,4 +1,4 @@
-//! Remembers which version of each name was read, so that the masters can spare a newer one (decision 107).
+//! Remembers which version of each name was read, so that the masters can spare a newer one.
 
 use crate::draft::now_ns;
 use forebay_client::{Error, Result};

@@ -207,7 +207,7 @@ impl Engine {
         })
     }
 
-    /// Where a reader should get a file that this worker would not keep (decision 72). That counts as its open.
+    /// Where a reader should get a file that this worker would not keep. That counts as its open.
     pub(crate) fn refer(&self, file: &FileRef) -> Option<Homes> {
         if self.store.contains(file.id) || self.aliases.get(&file.id).is_some() {
             return None;

@@ -29,7 +29,7 @@ use std::{
 
 /// How long a process may take until it is ready.
 const READY: Duration = Duration::from_mins(1);
-/// How long a process may take to end. After a kill, its uploads wait 25 s for requests of its predecessor (decision 63), and
+/// How long a process may take to end. After a kill, its uploads wait 25 s for requests of its predecessor, and
 /// its mount 5 s for namespaces that have copied it.
 const END: Duration = Duration::from_mins(1);
 

@@ -1,4 +1,4 @@
-//! What the masters are told about the zones of nodes (decision 99).
+//! What the masters are told about the zones of nodes (`docs/internals/reading.md`).
 
 use forebay_crds::FilePlacement;
 use forebay_proto::v1::Zones;

@@ -1,4 +1,4 @@
-//! The cached pieces of a page that is not whole (decision 89). Pure.
+//! The cached pieces of a page that is not whole (`docs/internals/reading.md`). Pure.
 //!
 //! A CRC is linear: that of a page is the exclusive or of one term for each of its parts. So pieces are added in any
 //! order, and their sum becomes the checksum of the page when the last one arrives.

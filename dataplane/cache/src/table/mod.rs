@@ -1,4 +1,4 @@
-//! All files of the store, by id (decision 69).
+//! All files of the store, by id (`docs/internals/reading.md`).
 //!
 //! A file is a [`CachedFile`] while anybody refers to it, or it is partial. Otherwise it soon becomes a record, until it is
 //! asked for again. Each shard has the files of one directory of the tiers.

@@ -1,4 +1,4 @@
-//! Which files in the directory of a tier are Forebay's (decision 81).
+//! Which files in the directory of a tier are Forebay's (`docs/internals/architecture.md`).
 //!
 //! Users may keep other files there. A tier therefore starts only where its own names are free, and
 //! later deletes only names of the forms below.

@@ -1,4 +1,4 @@
-//! Reaches the console of the operator through `kubectl`, so that every kubeconfig works (decision 58).
+//! Reaches the console of the operator through `kubectl`, so that every kubeconfig works.
 
 use crate::{args::KubeArgs, cluster::shown, failure::Failure};
 use forebay_console::{NAME, SERVICE_ANNOTATION, TOKEN_HEADER, views::Message};

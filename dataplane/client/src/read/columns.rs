@@ -1,4 +1,4 @@
-//! Limits the read-ahead in a columnar file (decision 89). Pure.
+//! Limits the read-ahead in a columnar file (`docs/internals/reading.md`). Pure.
 //!
 //! A query reads some columns and skips the others, so reads that lie close together prove no scan. Only reads without a
 //! gap form a run, and nobody fetches further ahead than the run is long. So read-ahead at most doubles the bytes.

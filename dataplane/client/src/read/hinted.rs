@@ -1,4 +1,4 @@
-//! Holds small files of other nodes that a program has announced, until it opens them (decision 98).
+//! Holds small files of other nodes that a program has announced, until it opens them (`docs/internals/reading.md`).
 
 use super::{HomeReader, RemoteReader};
 use crate::{Homes, LocalWorker};

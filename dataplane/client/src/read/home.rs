@@ -1,4 +1,4 @@
-//! Reads a file from its homes, because the worker of this node would not keep it (decision 72).
+//! Reads a file from its homes, because the worker of this node would not keep it (`docs/internals/reading.md`).
 
 use super::{Kept, RemoteReader, Wanted, budget::Reservation};
 use crate::{Error, Homes, LocalFile, LocalWorker, Result};

@@ -1,4 +1,4 @@
-//! Has the homes of a file keep it for a reader, who then does not depend on the under store (decision 70).
+//! Has the homes of a file keep it for a reader, who then does not depend on the under store.
 
 use super::RemoteReader;
 use forebay_proto::v1::{FilesResponse, KeepRequest, PageRange};

@@ -1,4 +1,4 @@
-//! Keeps a program from deleting or replacing a version that the mount has hidden from it (decision 107).
+//! Keeps a program from deleting or replacing a version that the mount has hidden from it.
 
 use super::{failure::Result, file_system::Fs};
 use crate::inodes::Backing;

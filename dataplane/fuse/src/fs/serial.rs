@@ -1,4 +1,4 @@
-//! Decides `st_ino` (decision 27).
+//! Decides `st_ino` (`docs/internals/writing.md`).
 //!
 //! A writable mount shows the serial number of a file, which stays when it is written or renamed. There is one exception:
 //! while a program reads an older version, a newer one of another size shows its node id. Otherwise `tail -F` would never

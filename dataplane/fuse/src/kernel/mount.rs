@@ -21,7 +21,7 @@ use std::{
 };
 
 /// Read-ahead of the mount; INIT can only lower the kernel's 128 KiB.
-/// It is also what a page fault reads around it, so it stays below a page of the cache (decision 6).
+/// It is also what a page fault reads around it, so it stays below a page of the cache (`docs/internals/reading.md`).
 const READ_AHEAD_KIB: u32 = 512;
 /// Dead mounts that may lie on top of each other.
 const STALE: usize = 16;

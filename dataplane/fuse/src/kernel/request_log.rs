@@ -1,4 +1,4 @@
-//! The requests that were read and not answered, in a memory file that the keeper holds (decision 62). Kernels before
+//! The requests that were read and not answered, in a memory file that the keeper holds. Kernels before
 //! Linux 6.9 cannot repeat them for a successor.
 //!
 //! The file has slots of equal size, each with the start of a message, and its rest in the following pages. The first ones are

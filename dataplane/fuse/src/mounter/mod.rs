@@ -1,5 +1,5 @@
 //! The few actions of a FUSE host that need a privileged container. On Kubernetes a process of its own
-//! performs them, `forebay mounter`, which uses no network and reads no file data (decision 24).
+//! performs them, `forebay mounter`, which uses no network and reads no file data (`docs/internals/architecture.md`).
 
 mod action;
 mod seccomp;

@@ -1,4 +1,4 @@
-//! Remembers what clients have read, so that they destroy neither bytes nor headers that they have not got (decision 107).
+//! Remembers what clients have read, so that they destroy neither bytes nor headers that they have not got.
 
 use super::Api;
 use crate::error;

@@ -1,4 +1,4 @@
-//! What the masters know for people: traffic and usage, search, and why a file is cached where it is (decision 57).
+//! What the masters know for people: traffic and usage, search, and why a file is cached where it is.
 
 pub(crate) mod activity;
 mod books;

@@ -1,4 +1,4 @@
-//! Drains a worker: those that would be the homes of its files without it fetch them from it (decision 44).
+//! Drains a worker: those that would be the homes of its files without it fetch them from it.
 //!
 //! The worker stays in the topology and keeps serving, so a drain needs no undo.
 

@@ -1,4 +1,4 @@
-//! Moves the contents of scratch files off a worker that is drained, and counts those whose worker is gone (decision 4).
+//! Moves the contents of scratch files off a worker that is drained, and counts those whose worker is gone.
 
 use super::{context::JobContext, free::in_batches};
 use forebay_client::{Topology, WorkerInfo};

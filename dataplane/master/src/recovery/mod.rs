@@ -1,5 +1,5 @@
 //! Goes on after the masters have lost their state: from a backup, from a surviving master, from a restored disk, or
-//! from nothing (decisions 61 and 84). Each way starts an era, and leaves one master that the others join.
+//! from nothing (decision 84). Each way starts an era, and leaves one master that the others join.
 
 pub(crate) mod heal;
 pub(crate) mod rebuild;

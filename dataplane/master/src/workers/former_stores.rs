@@ -1,4 +1,4 @@
-//! Whether a store that was removed from a mount can be switched off (decision 55).
+//! Whether a store that was removed from a mount can be switched off (`docs/internals/writing.md`).
 
 use crate::leader::term::LeaderTerm;
 use forebay_namespace::error::Result;

@@ -1,4 +1,4 @@
-//! The zones of the nodes, as the operator has set them (decision 99). Pure.
+//! The zones of the nodes, as the operator has set them (`docs/internals/reading.md`). Pure.
 
 use forebay_namespace::error::{Error, Result};
 use forebay_proto::v1;

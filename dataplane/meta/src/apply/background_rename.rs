@@ -1,4 +1,4 @@
-//! Renames a directory in the tree before its under store has followed (decision 28).
+//! Renames a directory in the tree before its under store has followed (`docs/internals/writing.md`).
 
 use super::{
     changed,

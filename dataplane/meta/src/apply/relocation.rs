@@ -1,4 +1,4 @@
-//! Keeps the inode of a file whose object moves to the other store of its mount (decision 55).
+//! Keeps the inode of a file whose object moves to the other store of its mount (`docs/internals/writing.md`).
 
 use super::{
     changed, object,

@@ -1,4 +1,4 @@
-//! The mode and owner of an inode: what a client has set, and what the under store reports (decision 110).
+//! The mode and owner of an inode: what a client has set, and what the under store reports.
 
 use forebay_types::{Access, FileKind, MountAccess};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Eras (decision 59). An era starts when a cluster is founded or restored. Workers, clients and kernels may then hold
+//! Eras. An era starts when a cluster is founded or restored. Workers, clients and kernels may then hold
 //! ids that the tables know nothing of, so the counters move to ranges that no earlier era has used.
 
 use super::{counters::Counters, schema};

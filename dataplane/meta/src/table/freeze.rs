@@ -1,4 +1,4 @@
-//! The lists of frozen mounts (decision 79). A mount with the option and without a row has lost its list.
+//! The lists of frozen mounts. A mount with the option and without a row has lost its list.
 
 use super::schema;
 use crate::error::Result;

@@ -1,4 +1,4 @@
-//! What is known of objects that are moved between the two stores of a mount (decision 55).
+//! What is known of objects that are moved between the two stores of a mount (`docs/internals/writing.md`).
 
 use super::schema;
 use crate::error::Result;

@@ -1,4 +1,4 @@
-//! Directories that have a new name in the tree while their under store follows (decision 28).
+//! Directories that have a new name in the tree while their under store follows (`docs/internals/writing.md`).
 
 use super::schema;
 use crate::error::Result;

@@ -1,4 +1,4 @@
-//! Makes under stores follow the renames of large directories (decision 28). The journal has all progress, so the next
+//! Makes under stores follow the renames of large directories. The journal has all progress, so the next
 //! leader goes on where this one stops.
 
 use super::run::Runner;

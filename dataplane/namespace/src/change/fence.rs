@@ -1,4 +1,4 @@
-//! Keeps requests of the leader from destroying uploads that were acknowledged (decision 63).
+//! Keeps requests of the leader from destroying uploads that were acknowledged (`docs/internals/writing.md`).
 //!
 //! Many stores cannot compare and change in one step, so a deletion or copy hits whatever has its key when it arrives.
 //! Workers upload without asking. So each such request is sent within a [`Scope`], and an upload is published only when no

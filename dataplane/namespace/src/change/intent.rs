@@ -149,7 +149,7 @@ pub enum CopyTo<'a> {
     },
 }
 
-/// Clusters that share two stores take turns in moving and changing their files (decision 64).
+/// Clusters that share two stores take turns in moving and changing their files (`docs/internals/writing.md`).
 pub enum Relocate<'a> {
     /// Proves that sources may be deleted.
     Prove,

@@ -1,4 +1,4 @@
-//! Gives a large directory its former name again while the under store cannot copy its objects (decision 28).
+//! Gives a large directory its former name again while the under store cannot copy its objects.
 
 use super::background_rename::{BATCH, Renamer, redundant};
 use crate::{

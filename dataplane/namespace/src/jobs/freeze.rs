@@ -1,4 +1,4 @@
-//! Lists all directories of frozen mounts, and records their totals and digests (decision 79).
+//! Lists all directories of frozen mounts, and records their totals and digests (`docs/internals/metadata.md`).
 
 use super::{
     Context,

@@ -1,4 +1,4 @@
-//! Counts the bytes in directories that have a quota. FUSE hosts enforce it (decision 22).
+//! Counts the bytes in directories that have a quota. FUSE hosts enforce it (`docs/internals/writing.md`).
 
 use super::walk::{Filter, Found, Unlisted, walk};
 use crate::{

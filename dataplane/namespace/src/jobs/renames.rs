@@ -1,4 +1,4 @@
-//! The jobs that make under stores follow the renames of large directories (decision 28).
+//! The jobs that make under stores follow the renames of large directories (`docs/internals/writing.md`).
 
 use super::table::{Job, Jobs, Kind, Spec, Work};
 use crate::{change::Renamer, error::Result};

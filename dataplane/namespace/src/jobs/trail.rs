@@ -1,4 +1,4 @@
-//! What walks remember so that later ones do less (decision 71).
+//! What walks remember so that later ones do less (`docs/internals/reading.md`).
 
 use super::walk::Directories;
 use forebay_meta::{Meta, WarmupPosition};

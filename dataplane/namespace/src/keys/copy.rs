@@ -1,4 +1,4 @@
-//! Copies files by their paths: within a bucket by the store, and otherwise by a worker (decision 68).
+//! Copies files by their paths: within a bucket by the store, and otherwise by a worker (`docs/internals/writing.md`).
 
 use super::{
     change::{KeyChanges, Stored},

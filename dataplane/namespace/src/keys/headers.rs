@@ -1,4 +1,4 @@
-//! The headers and tags of files (decision 68).
+//! The headers and tags of files (`docs/internals/metadata.md`).
 //!
 //! Extended attributes have what a gateway was given. The store is asked for the rest, once for each version.
 

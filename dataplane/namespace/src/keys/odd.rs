@@ -1,4 +1,4 @@
-//! Passes keys that are no paths to the under store (decision 83). The tree has them only under escaped names.
+//! Passes keys that are no paths to the under store. The tree has them only under escaped names.
 
 use super::{
     change::{KeyChanges, stat},

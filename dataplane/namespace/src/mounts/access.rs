@@ -1,4 +1,4 @@
-//! Lets the mounts of file systems use the modes and owners of their stores (decision 110).
+//! Lets the mounts of file systems use the modes and owners of their stores (`docs/internals/metadata.md`).
 
 use super::{Mounts, health::HEALTH_TIMEOUT, opening::timed_out};
 use crate::{

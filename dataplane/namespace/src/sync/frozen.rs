@@ -1,4 +1,4 @@
-//! A directory of a frozen mount keeps its first listing, whether a reader or the job asks first (decision 79).
+//! A directory of a frozen mount keeps its first listing, whether a reader or the job asks first.
 
 use super::Sync;
 use crate::{error::Result, single_flight::Join};

@@ -1,4 +1,4 @@
-//! Ends the reading of cached files when the under store denies their mount (decision 108).
+//! Ends the reading of cached files when the under store denies their mount (`docs/internals/reading.md`).
 
 use super::{
     Sync,

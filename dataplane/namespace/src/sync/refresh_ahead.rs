@@ -1,4 +1,4 @@
-//! Compares directories with their under store before a client asks, once many of them are due (decision 36).
+//! Compares directories with their under store before a client asks, once many of them are due.
 //!
 //! The next epoch over a tree of small directories would wait for several requests in each. But one page of a recursive
 //! listing covers all directories with the next thousand keys. So each directory that a client waits for pays for the page

@@ -1,4 +1,4 @@
-//! Lists directories in steady use shortly before they are due, so that no reader waits for the store (decision 70).
+//! Lists directories in steady use shortly before they are due, so that no reader waits for the store.
 
 use super::{
     QUICKLY_LISTED, Sync,

@@ -1,4 +1,4 @@
-//! Protects the body of an upload: by CRC32C where the store has shown that it verifies that, else by MD5 (decision 74).
+//! Protects the body of an upload: by CRC32C where the store has shown that it verifies that, else by MD5.
 
 use super::{
     bucket::Bucket,

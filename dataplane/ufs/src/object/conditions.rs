@@ -1,4 +1,4 @@
-//! What a service has shown of its support for conditional uploads (decision 33). Pure.
+//! What a service has shown of its support for conditional uploads (`docs/internals/writing.md`). Pure.
 //!
 //! S3-compatible services enforce, ignore or refuse conditions, and nothing says which. A *probe* finds out: it repeats an
 //! upload that has just created an object, so its condition no longer holds.

@@ -1,4 +1,4 @@
-//! Google's generations as the versions of frozen files (decision 100). Pure.
+//! Google's generations as the versions of frozen files (`docs/internals/metadata.md`). Pure.
 //!
 //! The ETag of an object without an MD5, such as a composite one, changes with its metadata. Its generation does not.
 

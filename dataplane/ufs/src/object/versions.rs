@@ -1,4 +1,4 @@
-//! Reads the earlier version of an object that was replaced or deleted after its mount was frozen (decision 79).
+//! Reads the earlier version of an object that was replaced or deleted after its mount was frozen.
 
 use super::{
     bucket::{Bucket, MAX_LISTING},

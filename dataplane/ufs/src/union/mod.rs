@@ -1,4 +1,4 @@
-//! Two stores as one (decision 55). The primary store gets all writes, and wins if both have a key.
+//! Two stores as one (`docs/internals/writing.md`). The primary store gets all writes, and wins if both have a key.
 //!
 //! The union has no state, and a fingerprint does not say which store it is from: a version is read wherever it is found.
 //! So files keep their fingerprints when a secondary store is added or removed.

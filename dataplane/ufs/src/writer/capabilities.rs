@@ -22,7 +22,7 @@ pub struct Capabilities {
     /// Its objects have tags. Otherwise those of a new object are ignored.
     pub has_tags: bool,
     /// It takes what the clients of an S3 gateway send: objects without a condition, and parts of any size from any
-    /// process. HDFS does not (decision 53).
+    /// process. HDFS does not (`docs/internals/writing.md`).
     pub serves_gateways: bool,
 }
 

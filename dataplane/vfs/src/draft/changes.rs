@@ -1,4 +1,4 @@
-//! Where a draft differs from what other workers and the under store have, so that only that is sent (decision 73).
+//! Where a draft differs from what other workers and the under store have, so that only that is sent.
 
 use forebay_client::{Changes, LocalWorker};
 use forebay_types::{Fingerprint, Ranges};

@@ -20,7 +20,7 @@ pub(crate) trait Steps: Send {
 }
 
 impl Context {
-    /// Repeats the upload if a deletion has hit it (decision 63).
+    /// Repeats the upload if a deletion has hit it (`docs/internals/writing.md`).
     pub(crate) async fn commit<S: Steps>(&self, mut steps: S) -> Result<S::Published> {
         let mut uploads = Uploads::default();
         loop {

@@ -1,4 +1,4 @@
-//! Refuses to open the files of a mount that its under store denies (decision 108).
+//! Refuses to open the files of a mount that its under store denies (`docs/internals/reading.md`).
 
 use super::Namespace;
 use forebay_client::{Error, Result};

@@ -1,4 +1,4 @@
-//! The write leases of a volume: it has one for each directory with drafts (decision 66).
+//! The write leases of a volume: it has one for each directory with drafts (`docs/internals/writing.md`).
 
 use crate::draft::{DraftId, now_ns};
 use forebay_proto::v1::LeaseRequest;

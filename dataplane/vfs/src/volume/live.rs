@@ -1,4 +1,4 @@
-//! Saves live files while programs keep them open (decision 67).
+//! Saves live files while programs keep them open (`docs/internals/writing.md`).
 
 use super::{
     publishing::{OPEN_REST, PARALLEL},

@@ -1,4 +1,4 @@
-//! Runs the eviction policy on a sample of the files, at several sizes of the cache (decision 57). Pure.
+//! Runs the eviction policy on a sample of the files, at several sizes of the cache. Pure.
 
 use super::Use;
 use forebay_cache::{

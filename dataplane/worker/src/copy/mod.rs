@@ -1,4 +1,4 @@
-//! Copies objects between under stores for the leader, past the cache (decision 56).
+//! Copies objects between under stores for the leader, past the cache (`docs/internals/writing.md`).
 
 mod held;
 mod leader;

@@ -1,4 +1,4 @@
-//! Dirty files: those that workers hold until their under store has them (decision 25).
+//! Dirty files: those that workers hold until their under store has them (`docs/internals/writing.md`).
 //!
 //! The worker of the node that wrote a file, its *origin*, keeps a link and a record of it, and sends replicas to other
 //! workers, the *holders* ([`crate::replica`]). The FUSE host *owns* the file until it publishes it. From then on, the

@@ -1,4 +1,4 @@
-//! Lets readers go on with a file of a directory store of which only the change time is new (decision 105).
+//! Lets readers go on with a file of a directory store of which only the change time is new.
 
 use super::{FileFill, Filler};
 use crate::source::{Reach, schedule::Urgency};

@@ -1,4 +1,4 @@
-//! The copies of dirty files on other workers (decision 73).
+//! The copies of dirty files on other workers (`docs/internals/writing.md`).
 //!
 //! An [origin] has one [stream](link) to each [holder]. A [shipment] sends what has changed since the last seal, and large
 //! amounts while the program still writes. The holder keeps those in a [stage](stages) until the next seal, builds the new

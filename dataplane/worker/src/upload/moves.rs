@@ -1,4 +1,4 @@
-//! Uploads to keys that the leader moves between the two stores of a mount (decision 55).
+//! Uploads to keys that the leader moves between the two stores of a mount (`docs/internals/writing.md`).
 
 use crate::source::from_ufs;
 use bytes::Bytes;

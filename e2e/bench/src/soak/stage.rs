@@ -327,7 +327,7 @@ impl Stage {
         all
     }
 
-    /// The files without a name that workers keep on purpose (decision 73).
+    /// The files without a name that workers keep on purpose (`docs/internals/writing.md`).
     pub(super) fn bases(&self) -> u64 {
         let workers = self
             .clusters

@@ -1,4 +1,4 @@
-//! The calls, commits and copies that files cost (decision 76). Heartbeats and reports of leases come on top.
+//! The calls, commits and copies that files cost. Heartbeats and reports of leases come on top.
 
 use super::{Node, PATIENCE, program::Program, write_back::start, writing::volume_at};
 use crate::{releases::run, world::eventually};
@@ -97,7 +97,7 @@ fn a_new_file_takes_two_calls_of_the_leader_and_one_request() {
         ));
         node.await_clean();
     });
-    // Until the worker knows that the store enforces conditions, it repeats each 16th PUT (decision 33).
+    // Until the worker knows that the store enforces conditions, it repeats each 16th PUT.
     let puts = (node.world.server.stats() - before).put;
     assert!((FILES..=FILES + FILES / 16).contains(&puts), "{puts}");
     assert!((FILES..FILES + FILES / 8).contains(&costs.opens));

@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-/// After a kill during a rename or removal, writes to that name wait for 25 s (decision 63), and with them all that
+/// After a kill during a rename or removal, writes to that name wait for 25 s, and with them all that
 /// need the lock of its directory.
 const NEXT_CHANGE: Duration = PATIENCE.saturating_add(Duration::from_secs(25));
 

@@ -1,4 +1,4 @@
-//! Gives masters and workers the claims that are under stores (decision 77).
+//! Gives masters and workers the claims that are under stores (`docs/reference/security.md`).
 
 use crate::plan::cluster::{
     layout,

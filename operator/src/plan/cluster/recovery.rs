@@ -1,4 +1,4 @@
-//! Plans what follows when masters have lost their metadata (decision 61).
+//! Plans what follows when masters have lost their metadata (`docs/internals/metadata.md`).
 
 use crate::plan::{
     cluster::{

@@ -1,4 +1,4 @@
-//! The mounts of a Dataset whose files exist only on the workers (decision 4).
+//! The mounts of a Dataset whose files exist only on the workers (`docs/internals/writing.md`).
 
 use super::mount::Standing;
 use crate::plan::{name::Key, reason::Reason};

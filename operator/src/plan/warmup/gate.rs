@@ -1,4 +1,4 @@
-//! When a pod that waits for WarmupPolicies may be scheduled (decision 80).
+//! When a pod that waits for WarmupPolicies may be scheduled (`docs/internals/architecture.md`).
 
 use super::left;
 use crate::plan::{

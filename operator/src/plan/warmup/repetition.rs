@@ -1,4 +1,4 @@
-//! When a run that has ended no longer says what is cached, and is repeated (decision 80).
+//! When a run that has ended no longer says what is cached, and is repeated (`docs/internals/architecture.md`).
 
 use super::{
     left,

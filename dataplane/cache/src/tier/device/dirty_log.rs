@@ -1,4 +1,4 @@
-//! The records of dirty files in one log for each tier (decision 73).
+//! The records of dirty files in one log for each tier (`docs/internals/writing.md`).
 //!
 //! A content is `dirty/NAME`, with a random name. It is dirty as long as it has that name, so the log needs no entries for
 //! removals, and no entry can describe a later file with the same inode. An entry is [`MAGIC`], a CRC32C of the rest, the

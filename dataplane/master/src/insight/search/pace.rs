@@ -1,4 +1,4 @@
-//! Keeps a search from delaying other threads (decision 57).
+//! Keeps a search from delaying other threads (`docs/internals/metadata.md`).
 
 use std::{
     cell::Cell,

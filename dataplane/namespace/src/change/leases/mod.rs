@@ -1,4 +1,4 @@
-//! Write leases: which volumes have unpublished files in a directory (decision 66).
+//! Write leases: which volumes have unpublished files in a directory (`docs/internals/writing.md`).
 //!
 //! A volume gets a lease with the key of a file, and reports once a second what it still needs. Leases are not in the
 //! journal.

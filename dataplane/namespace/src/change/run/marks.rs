@@ -1,4 +1,4 @@
-//! Marks that say which primary store a secondary one belongs to (decision 64).
+//! Marks that say which primary store a secondary one belongs to (`docs/internals/writing.md`).
 //!
 //! A mark is an empty directory below [`MARKS`], which every kind of store can hold, and tools for files skip.
 

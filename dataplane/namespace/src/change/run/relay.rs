@@ -1,4 +1,4 @@
-//! Uploads by the leader itself, of bytes that no worker may have: backups, and clones of isolated Datasets (decision 26).
+//! Uploads by the leader itself, of bytes that no worker may have: backups, and clones of isolated Datasets.
 
 use super::Runner;
 use crate::error::Result;

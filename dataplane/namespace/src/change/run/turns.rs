@@ -1,4 +1,4 @@
-//! Clusters that share two stores take turns: one moves files between them, or any number change files (decision 64).
+//! Clusters that share two stores take turns: one moves files between them, or any number change files.
 //!
 //! A cluster adds a [mark](super::marks) `ACTIVITY-WHO-UNTIL` to the primary store, and then looks for those of others.
 

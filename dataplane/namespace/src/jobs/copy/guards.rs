@@ -1,4 +1,4 @@
-//! What has to be known of the stores before a copy replaces files, or a move deletes them (decision 64).
+//! What has to be known of the stores before a copy replaces files, or a move deletes them.
 
 use super::items::Item;
 use crate::{

@@ -1,4 +1,4 @@
-//! `forebay fs cp`, and `fs mv` between mounts: workers copy each file and read it back (decision 56).
+//! `forebay fs cp`, and `fs mv` between mounts: workers copy each file and read it back (`docs/internals/writing.md`).
 //!
 //! The job has no state in the journal. The caller repeats its request, and a job that starts again skips what is done.
 

@@ -1,4 +1,4 @@
-//! Lists of files to load (decision 91).
+//! Lists of files to load (`docs/internals/reading.md`).
 //!
 //! A list is read once, as a stream. That brings its files into the tree, and leaves a hash of each path, with which a
 //! [walk](super::walk) selects them.

@@ -1,4 +1,4 @@
-//! Moves files between the two stores of a mount, by its policy (decision 55).
+//! Moves files between the two stores of a mount, by its policy (`docs/internals/writing.md`).
 //!
 //! [`plan`] decides about an object, [`mover`] acts, and [`runs`] repeats that for a whole store. The journal has a record
 //! of each copy, so a new leader lists the store and skips what is done.

@@ -1,4 +1,4 @@
-//! Jobs on the directories of provisioned volumes: cloning and deleting (decision 26).
+//! Jobs on the directories of provisioned volumes: cloning and deleting (`docs/internals/writing.md`).
 //!
 //! They have no state in the journal. The operator repeats its call until a job is done, and a job that starts again skips
 //! what is done.

@@ -1,4 +1,4 @@
-//! Follows the events of under stores on the leader (`docs/guides/events.md`, decision 51).
+//! Follows the events of under stores on the leader (`docs/guides/events.md`).
 //!
 //! ```text
 //! queue, inotify, feed ── pump ──┐                  ┌ hints: the deepest known directory and a name

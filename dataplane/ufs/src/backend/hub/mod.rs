@@ -1,4 +1,4 @@
-//! A repository of the Hugging Face Hub at one commit, read as `huggingface_hub` reads it without Xet (decision 78).
+//! A repository of the Hugging Face Hub at one commit, read as `huggingface_hub` reads it without Xet.
 
 pub use store::commit_of;
 

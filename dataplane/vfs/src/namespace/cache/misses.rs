@@ -113,7 +113,7 @@ impl MetaCache {
         })?;
         let names = kept.value.names.len();
         let (hits, all_hits) = self.listings.recent_hits(dir, now);
-        // Many small directories that are read once in a while share their pages (decision 36).
+        // Many small directories that are read once in a while share their pages (`docs/internals/metadata.md`).
         let is_in_use = if names > BATCH {
             hits > names / NAMES_PER_HIT && all_hits >= HITS_OF_A_JOB
         } else {

@@ -1,4 +1,4 @@
-//! Answers about the namespace, as their readers get them. Listings are packed and shared (decision 70).
+//! Answers about the namespace, as their readers get them. Listings are packed and shared.
 
 mod block;
 pub(super) mod inodes;

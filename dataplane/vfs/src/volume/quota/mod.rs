@@ -1,4 +1,4 @@
-//! Enforces quotas (decision 22).
+//! Enforces quotas (`docs/internals/writing.md`).
 //!
 //! A write waits for the masters only if it is the first one under a quota, or if it does not seem to
 //! fit: files may have been deleted, or the quota raised. Other counts run in the background.
