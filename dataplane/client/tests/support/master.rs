@@ -5,6 +5,7 @@ use forebay_proto::{
     convert::{refusal, status},
     v1::{
         self, answer, call,
+        locks_server::{Locks, LocksServer},
         metadata_server::{Metadata, MetadataServer},
         registry_server::{Registry, RegistryServer},
     },
@@ -83,6 +84,7 @@ impl FakeMaster {
         let incoming = UnixListenerStream::new(UnixListener::bind(socket).unwrap());
         let server = Server::builder()
             .add_service(MetadataServer::new(master.clone()))
+            .add_service(LocksServer::new(master.clone()))
             .add_service(RegistryServer::new(master.clone()))
             .serve_with_incoming(incoming);
         tokio::spawn(async move { server.await.unwrap() });
@@ -539,5 +541,17 @@ impl Registry for FakeMaster {
         _: Request<v1::CredentialsRequest>,
     ) -> Answer<v1::CredentialsResponse> {
         Err(status(Code::Unsupported, "not needed"))
+    }
+}
+
+/// Nothing can be written.
+#[tonic::async_trait]
+impl Locks for FakeMaster {
+    async fn enabled(&self, _: Request<v1::LocksEnabledRequest>) -> Answer<v1::LocksEnabledResponse> {
+        Ok(Response::default())
+    }
+
+    async fn call(&self, _: Request<v1::LockRequest>) -> Answer<v1::LockResponse> {
+        Err(Status::unimplemented("the fake has no locks"))
     }
 }

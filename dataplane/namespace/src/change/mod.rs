@@ -1,7 +1,7 @@
-//! Changes to under stores. First the store is changed, then the tree: nothing is owed to the store, and what a crash leaves
-//! between the two is found by the next comparison. Only the rename of a large directory goes the other way.
+//! Changes to under stores. With `write=back`, the tree changes first ([`ahead`]), and the [`outbox`] has the store follow.
+//! Otherwise the store is changed first, and what a crash leaves between the two is found by the next comparison.
 //!
-//! [`WriteThrough::submit`] is the only way in:
+//! Each change enters by [`WriteThrough::submit`]:
 //!
 //! ```text
 //! intent ── claim: leases, key_locks, fence ── request, operations, objects, copies ── plan ── run ── the journal

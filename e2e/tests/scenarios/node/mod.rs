@@ -1,6 +1,7 @@
 //! The FUSE host of a node: volumes that show parts of a tree, entered with credentials of their own.
 
 mod changed_elsewhere;
+mod close_to_open;
 mod cluster_locks;
 mod costs;
 mod crash_matrix;

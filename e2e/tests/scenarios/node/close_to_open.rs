@@ -1,0 +1,116 @@
+//! When a change has returned on one node, the next `open` or `opendir` on another one sees it.
+
+use super::{
+    scratch,
+    writing::{volume_at, writable_volume},
+    *,
+};
+use std::io::ErrorKind;
+
+/// Without notices, about one round in ten sees an old state.
+const ROUNDS: usize = 60;
+
+/// Calls `check` with the volume that writes, and with each kind of volume on another node, in each mode.
+fn for_each_reader(check: impl Fn(&Path, &Path)) {
+    for mode in ["through", "back", "scratch"] {
+        let node = Node::in_cluster(1, 2);
+        let writer = if mode == "scratch" {
+            let [writer] = scratch::volumes(&node);
+            writer
+        } else {
+            writable_volume(&node, mode)
+        };
+        let read_only = Volume {
+            worker_socket: volume_at(&node, 1).worker_socket,
+            ..node.volume("read-only", "/ns/x")
+        };
+        let readers = [volume_at(&node, 1), read_only].map(|it| node.attach(&it).unwrap());
+        node.await_workers();
+        for (dir, reader) in ["a", "b"].into_iter().zip(readers) {
+            println!("{mode}, {}", reader.display());
+            fs::create_dir(writer.join(dir)).unwrap();
+            check(&writer.join(dir), &reader.join(dir));
+        }
+    }
+}
+
+#[track_caller]
+fn assert_missing(path: &Path) {
+    assert_eq!(fs::read(path).unwrap_err().kind(), ErrorKind::NotFound);
+}
+
+#[test]
+fn files_show_their_last_change() {
+    for_each_reader(|writer, reader| {
+        for round in 0..ROUNDS {
+            let text = "x".repeat(round % 7) + &round.to_string();
+            fs::write(writer.join("file"), &text).unwrap();
+            assert_eq!(fs::read_to_string(reader.join("file")).unwrap(), text);
+
+            assert_missing(&reader.join("rotated"));
+            fs::rename(writer.join("file"), writer.join("rotated")).unwrap();
+            assert_missing(&reader.join("file"));
+            assert_eq!(fs::read_to_string(reader.join("rotated")).unwrap(), text);
+
+            fs::write(writer.join("file"), "next").unwrap();
+            fs::remove_file(writer.join("rotated")).unwrap();
+            assert_eq!(names(reader), ["file"]);
+            assert_eq!(fs::read(reader.join("file")).unwrap(), b"next");
+        }
+    });
+}
+
+#[test]
+fn a_path_leads_into_the_directory_that_has_taken_its_name() {
+    for_each_reader(|writer, reader| {
+        fs::create_dir(writer.join("latest")).unwrap();
+        for round in (0..ROUNDS / 3).map(|round| round.to_string()) {
+            fs::create_dir(writer.join("new")).unwrap();
+            for name in ["step", &round] {
+                fs::write(writer.join("new").join(name), &round).unwrap();
+            }
+            fs::rename(writer.join("latest"), writer.join(&round)).unwrap();
+            fs::rename(writer.join("new"), writer.join("latest")).unwrap();
+            for name in ["step", &round] {
+                let found = fs::read_to_string(reader.join("latest").join(name));
+                assert_eq!(found.unwrap(), round);
+            }
+        }
+    });
+}
+
+#[test]
+fn reading_beside_a_directory_that_is_written_costs_no_call() {
+    let node = Node::in_cluster(1, 2);
+    node.world.put_bytes("x/samples/1", b"sample");
+    let writer = writable_volume(&node, "back");
+    fs::create_dir(writer.join("checkpoints")).unwrap();
+    let reader = node.attach(&volume_at(&node, 1)).unwrap();
+    let read = || fs::read(reader.join("samples/1")).unwrap();
+    read();
+    fs::write(writer.join("checkpoints/1"), "weights").unwrap();
+
+    let master = node.playground.role("master").next().unwrap();
+    let calls = || {
+        let all = get(&master.http, "/metrics").unwrap().1;
+        metric(&all, r#"forebay_master_calls_total{method="CatchUp"}"#) as usize
+    };
+    let before = calls();
+    for _ in 0..ROUNDS {
+        read();
+    }
+    assert!(calls() - before < ROUNDS / 10);
+}
+
+#[test]
+fn a_node_that_was_stopped_sees_what_has_returned_without_it() {
+    let node = Node::in_cluster(1, 2);
+    let reader = writable_volume(&node, "through");
+    fs::write(reader.join("file"), "old").unwrap();
+    assert_eq!(fs::read(reader.join("file")).unwrap(), b"old");
+    let master = node.playground.role("master").next().unwrap();
+    node.process.signal(Signal::STOP);
+    crate::releases::run(master.address.as_ref().unwrap(), "fs rm /ns/x/file");
+    node.process.signal(Signal::CONT);
+    assert_missing(&reader.join("file"));
+}
