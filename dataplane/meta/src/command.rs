@@ -267,6 +267,8 @@ pub enum Command {
         base: Ino,
         /// For a `Rename`: the name is that of a directory, with a limited number of names below.
         moves_directory: bool,
+        /// For a `Remove`: nobody has read the file, so its version does not matter.
+        is_unread: bool,
     },
     /// Records a step in sending a row of the outbox.
     Outbox {

@@ -405,7 +405,7 @@ mod tests {
         .unwrap();
         assert_eq!(
             error(root.path(), "master"),
-            "data directory D has format 9, made by a newer Forebay (this one knows 5): use that \
+            "data directory D has format 9, made by a newer Forebay (this one knows 6): use that \
              version, or give another directory"
         );
         fs::write(root.path().join(IDENTITY), "{").unwrap();

@@ -304,6 +304,7 @@ fn fifos_and_sockets_connect_programs() {
             .collect();
         assert!(kinds[0].is_fifo() && kinds[1].is_file() && kinds[2].is_socket());
         fs::remove_dir_all(at("moved")).unwrap();
+        store.flush();
         assert_eq!(store.keys(), [""; 0]);
     }
 }

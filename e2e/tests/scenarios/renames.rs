@@ -365,6 +365,7 @@ fn a_known_large_directory_keeps_its_inodes_and_its_writers() {
             (FILES + 1, 0)
         );
         rustix::fs::unlinkat(&working_directory, "1", rustix::fs::AtFlags::empty()).unwrap();
+        store.flush();
         assert_eq!(
             (store.get("new/1/1"), files_below(&at("new"))),
             (None, FILES),

@@ -60,6 +60,10 @@ impl Store {
         self.options == SCRATCH
     }
 
+    pub(crate) fn writes_back(&self) -> bool {
+        self.options[1] == BACK[1]
+    }
+
     pub(crate) fn both(options: [&'static str; 4]) -> [Store; 2] {
         [Store::bucket(options), Store::directory(options)]
     }
@@ -155,7 +159,7 @@ impl Store {
 
     /// Waits until it has what the mount shows.
     pub(crate) fn flush(&self) {
-        if self.options == BACK {
+        if self.writes_back() {
             self.world.fs_at_master(&["flush", "/"]).output().unwrap();
         }
     }
@@ -164,7 +168,7 @@ impl Store {
     #[track_caller]
     pub(crate) fn assert_has(&self, key: &str, bytes: impl AsRef<[u8]>) {
         let bytes = bytes.as_ref();
-        if self.options == BACK {
+        if self.writes_back() {
             let what = format!("the store has {key}");
             eventually(&what, PATIENCE, || self.get(key).as_deref() == Some(bytes));
         }

@@ -27,6 +27,7 @@ fn only_the_named_files_of_the_directory_are_removed() {
             Duration::from_secs(10),
             || !store.world.at("d/7").exists(),
         );
+        store.flush();
         assert!(
             store
                 .keys()

@@ -3,6 +3,21 @@
 use crate::{store::Store, world::eventually, writing::PATIENCE};
 use std::{fs, process::Command, time::SystemTime};
 
+/// Scripts that read a file, and then remove or replace it.
+const MOVES_AND_EDITS: [&str; 5] = [
+    r#"mv "$0" "$1/moved""#,
+    r#"gzip -f "$0""#,
+    r#"sed -i s/old/edited/ "$0""#,
+    r#"cat "$0" > "$1/copy"; rm "$0""#,
+    r#"text=$(cat "$0"); echo "$text, mine" > "$0""#,
+];
+/// Scripts that rename it first.
+const RENAMES: [&str; 2] = [
+    r#"sed -i.bak s/old/edited/ "$0"; rm "$0.bak""#,
+    r#"cat "$0"; mv "$0" "$0.done"; mv "$0.done" "$0.bak"; rm "$0.bak""#,
+];
+
+/// With `write=through` first.
 fn stores() -> impl Iterator<Item = Store> {
     let modes = ["write=through", "write=back"].into_iter();
     modes.map(|mode| Store::bucket(["--option", mode, "--option", "sync=1h"]))
@@ -11,6 +26,14 @@ fn stores() -> impl Iterator<Item = Store> {
 fn await_object(store: &Store, key: &str, text: &str) {
     eventually(&format!("{key} is '{text}'"), PATIENCE, || {
         store.get(key).is_some_and(|found| found == text.as_bytes())
+    });
+}
+
+fn await_a_second() {
+    let start = SystemTime::now();
+    // The store dates objects in whole seconds.
+    eventually("a second has passed", PATIENCE, || {
+        start.elapsed().unwrap().as_secs() >= 1
     });
 }
 
@@ -23,15 +46,34 @@ fn succeeds(store: &Store, script: &str, name: &str) -> bool {
 }
 
 #[test]
+fn with_write_back_the_new_version_stays_although_the_call_has_returned() {
+    let store = stores().last().unwrap();
+    let scripts = MOVES_AND_EDITS[..4].iter().chain(&RENAMES);
+    let scripts: Vec<_> = scripts.enumerate().collect();
+    for (index, _) in &scripts {
+        store.put(&format!("f{index}"), b"old");
+    }
+    let _local = store.mount_with(&["--option", "strict=off"]);
+    for (index, script) in scripts {
+        let name = format!("f{index}");
+        assert_eq!(fs::read(store.world.at(&name)).unwrap(), b"old");
+        store.put(&name, b"old, new");
+        await_a_second();
+        assert!(succeeds(&store, script, &name), "{script}");
+        store.flush();
+        assert_eq!(store.get(&name).unwrap(), b"old, new", "{script}");
+        eventually("the mount shows it again", PATIENCE, || {
+            fs::read(store.world.at(&name)).is_ok_and(|found| found == b"old, new")
+        });
+        let problems = store.world.fs(&["problems"], "");
+        assert!(problems.contains(&name), "{script}: {problems}");
+    }
+}
+
+#[test]
 fn moves_and_edits_fail_after_an_outdated_read_and_succeed_when_repeated() {
-    let scripts = [
-        r#"mv "$0" "$1/moved""#,
-        r#"gzip -f "$0""#,
-        r#"sed -i s/old/edited/ "$0""#,
-        r#"cat "$0" > "$1/copy"; rm "$0""#,
-        r#"text=$(cat "$0"); echo "$text, mine" > "$0""#,
-    ];
-    for store in stores() {
+    let scripts = MOVES_AND_EDITS;
+    for store in stores().take(1) {
         let names = (0..scripts.len()).map(|index| format!("f{index}"));
         let names: Vec<_> = names.collect();
         for name in &names {
@@ -68,11 +110,8 @@ fn a_listing_does_not_count_as_having_seen_a_version() {
 
 #[test]
 fn a_renamed_version_is_spared_under_its_new_name_unless_it_was_read() {
-    let scripts = [
-        r#"sed -i.bak s/old/edited/ "$0"; rm "$0.bak""#,
-        r#"cat "$0"; mv "$0" "$0.done"; mv "$0.done" "$0.bak"; rm "$0.bak""#,
-    ];
-    for store in stores() {
+    let scripts = RENAMES;
+    for store in stores().take(1) {
         for name in ["0", "1", "same0", "same1"] {
             store.put(name, b"old");
         }
@@ -104,11 +143,7 @@ fn a_version_is_spared_after_the_rename_of_its_directory() {
             assert_eq!(fs::read(store.world.at(&name)).unwrap(), b"old");
             store.put(&name, b"old, new");
             assert!(succeeds(&store, r#"cat "$0""#, &name));
-            let read = SystemTime::now();
-            // The store dates the copies of the rename in whole seconds.
-            eventually("the read is a second old", PATIENCE, || {
-                read.elapsed().unwrap().as_secs() >= 1
-            });
+            await_a_second();
             if dir == "known" {
                 store.world.fs(&["sync"], &format!("{dir}/d"));
             }
@@ -130,8 +165,10 @@ fn a_file_that_was_not_read_is_removed_or_replaced_whatever_its_version() {
             assert!(store.world.at(name).exists());
             store.put(name, b"old, new");
         }
+        await_a_second();
         fs::remove_file(store.world.at("removed")).unwrap();
         fs::write(store.world.at("replaced"), b"mine").unwrap();
+        store.flush();
         assert_eq!(store.get("removed"), None);
         await_object(&store, "replaced", "mine");
     }

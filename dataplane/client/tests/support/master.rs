@@ -547,8 +547,11 @@ impl Registry for FakeMaster {
 /// Nothing can be written.
 #[tonic::async_trait]
 impl Locks for FakeMaster {
-    async fn enabled(&self, _: Request<v1::LocksEnabledRequest>) -> Answer<v1::LocksEnabledResponse> {
-        Ok(Response::default())
+    async fn enabled(
+        &self,
+        _: Request<v1::LocksEnabledRequest>,
+    ) -> Answer<v1::LocksEnabledResponse> {
+        Ok(Response::new(v1::LocksEnabledResponse::default()))
     }
 
     async fn call(&self, _: Request<v1::LockRequest>) -> Answer<v1::LockResponse> {

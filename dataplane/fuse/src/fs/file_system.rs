@@ -407,7 +407,11 @@ impl<B: Backing> Fs<B> {
             valid = valid.min(link.valid);
             link.value.map(|attr| (attr, false))
         };
-        let value = value.map(|(attr, is_draft)| Found { attr, is_draft, is_fresh: false });
+        let value = value.map(|(attr, is_draft)| Found {
+            attr,
+            is_draft,
+            is_fresh: false,
+        });
         Ok(Leased { value, valid })
     }
 

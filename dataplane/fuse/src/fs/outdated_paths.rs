@@ -81,7 +81,12 @@ impl<B: Backing> Fs<B> {
     }
 
     /// Checks the answer to a lookup.
-    pub(super) fn check_lookup(&self, thread: u32, parent: Ino, found: Option<Found>) -> Result<()> {
+    pub(super) fn check_lookup(
+        &self,
+        thread: u32,
+        parent: Ino,
+        found: Option<Found>,
+    ) -> Result<()> {
         if !self.is_shared() {
             return Ok(());
         }

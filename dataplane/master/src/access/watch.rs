@@ -18,7 +18,11 @@ pub(crate) struct WatchFilter {
 
 impl WatchFilter {
     /// Returns the serials of the notices that it has removed.
-    pub(crate) fn apply(&mut self, node: &NodeAccess<'_>, message: &mut v1::Invalidation) -> Vec<u64> {
+    pub(crate) fn apply(
+        &mut self,
+        node: &NodeAccess<'_>,
+        message: &mut v1::Invalidation,
+    ) -> Vec<u64> {
         let tickets = &node.own.tickets;
         for ticket in tickets {
             if !self.cached.contains(ticket) {

@@ -1,8 +1,8 @@
 //! Proposes commands and waits until they are applied.
 
 use super::{
- notices::Effect,
- state_machine::{Machine, Outcomes},
+    notices::Effect,
+    state_machine::{Machine, Outcomes},
 };
 use crate::disk::Disk;
 use forebay_consensus::{ProposeError, Raft};

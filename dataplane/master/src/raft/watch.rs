@@ -20,7 +20,10 @@ use std::{
     sync::{Arc, Weak},
     time::Duration,
 };
-use tokio::{sync::Notify, time::{Instant, timeout}};
+use tokio::{
+    sync::Notify,
+    time::{Instant, timeout},
+};
 
 /// How often an empty message is sent as a heartbeat while there are few streams …
 const SHORTEST_SILENCE: Duration = Duration::from_secs(2);
@@ -282,7 +285,10 @@ impl Hub {
 
 impl State {
     fn of(&self, session: SessionId) -> impl Iterator<Item = Arc<Subscriber>> {
-        let own = self.subscribers.iter().filter(move |(of, _)| *of == session);
+        let own = self
+            .subscribers
+            .iter()
+            .filter(move |(of, _)| *of == session);
         own.filter_map(|(_, subscriber)| subscriber.upgrade())
     }
 
@@ -487,8 +493,8 @@ mod tests {
     #[tokio::test]
     async fn only_what_a_subscriber_knows_is_delayed() {
         let hub = Hub::new();
-        let [mut own, mut other] =
-            [OWN, SessionId(2)].map(|session| Box::pin(hub.subscribe(session, Level::HIGHEST, Shutdown::new())));
+        let [mut own, mut other] = [OWN, SessionId(2)]
+            .map(|session| Box::pin(hub.subscribe(session, Level::HIGHEST, Shutdown::new())));
         own.next().await;
         other.next().await;
         publish(&hub, &change(1, 1), 1, Some(OWN));

@@ -48,7 +48,7 @@ pub(super) async fn list(term: &LeaderTerm, limit: u64) -> Result<v1::ProblemsRe
     })
 }
 
-/// The rows of the outbox that fail, other than those that a worker lists.
+/// The rows of the outbox that fail, other than those that a worker lists, and those that have met another writer.
 async fn unsent_changes(term: &LeaderTerm) -> Result<Vec<Problem>> {
     let live = term.workers().live(Instant::now());
     let mut problems = Vec::new();
@@ -76,6 +76,13 @@ async fn unsent_changes(term: &LeaderTerm) -> Result<Vec<Problem>> {
                 reason: format!("cannot {change}, retrying: {}", failure.reason),
             });
         }
+    }
+    for surprise in term.stores.through.outbox.surprises() {
+        problems.extend(term.mounts.path(surprise.mount).map(|mount| Problem {
+            mount,
+            key: surprise.key,
+            reason: surprise.reason.to_owned(),
+        }));
     }
     Ok(problems)
 }

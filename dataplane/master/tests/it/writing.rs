@@ -290,7 +290,10 @@ async fn a_stream_reaches_the_index_of_catching_up_and_flags_own_changes() {
     let mut stream = stream.unwrap().into_inner();
     let catch_up = async || {
         let session = own.id().0;
-        let answer = cluster.calls().catch_up(v1::CatchUpRequest { session, confirmed: Vec::new() });
+        let answer = cluster.calls().catch_up(v1::CatchUpRequest {
+            session,
+            confirmed: Vec::new(),
+        });
         answer.await.unwrap().index
     };
     let mut message = stream.message().await.unwrap().unwrap();

@@ -146,7 +146,8 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
             op,
             base,
             moves_directory,
-        } => outbox::ahead::apply(txn, op, *base, *moves_directory),
+            is_unread,
+        } => outbox::ahead::apply(txn, op, *base, *moves_directory, *is_unread),
         Command::Outbox { mount, key, step } => outbox::follow::step(txn, *mount, key, step),
         Command::StartWarmup { name, run, spec } => warmup::start(txn, name, run, spec),
         Command::StartListedWarmup {

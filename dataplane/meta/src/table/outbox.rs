@@ -56,6 +56,8 @@ pub struct OutboxRow {
     /// … and when `wanted` last changed.
     pub changed: Moment,
     pub failure: Option<SendFailure>,
+    /// A deletion also takes another version than was seen, if that was written before the change.
+    pub deletes_any: bool,
 }
 
 impl OutboxRow {

@@ -104,7 +104,7 @@ pub enum Moved {
 }
 
 impl StoreRename {
-    pub(crate) fn is_of_file(&self) -> bool {
+    pub fn is_of_file(&self) -> bool {
         matches!(self.moved, Moved::File(_))
     }
 }

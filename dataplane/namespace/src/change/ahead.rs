@@ -88,6 +88,7 @@ impl WriteThrough {
             op: changed,
             base: Ino(origin.base),
             moves_directory: moved.is_some(),
+            is_unread: matches!(op, Op::Remove { .. }) && origin.seen.is_none(),
         };
         let reply = match request {
             Some(request) => self.commit(request, command).await,

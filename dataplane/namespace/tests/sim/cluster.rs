@@ -124,7 +124,6 @@ impl Journal for Ports {
     fn observe(&self, _: Weak<dyn Observer>) {}
 
     fn invalidate(&self, _: &Invalidated) {}
-
 }
 
 pub(crate) struct Cluster {

@@ -3,7 +3,7 @@
 use super::{
     dirty::Durability,
     disk::{failed, sync},
-    file::{Draft, State},
+    file::{DirtyCopy, Draft, State},
     guard::{Changing, Turn},
     progress::{Event, Revision},
 };
@@ -15,6 +15,15 @@ use std::{
     os::unix::fs::{FileExt as _, MetadataExt as _},
     sync::Arc,
 };
+
+/// What has become of a revision that is to be published.
+pub(super) enum Offer {
+    Held(Hold),
+    /// The workers do not hold it for an under store.
+    Declined,
+    /// They have a later one in its place.
+    Overtaken,
+}
 
 impl Draft {
     /// The file with the content `written`, if an attempt without an answer or a predecessor of this process has published it.
@@ -115,14 +124,18 @@ impl Turn<'_> {
         Ok(ino)
     }
 
-    /// Has the workers hold a revision that nobody changes any more. `None`: it has to be uploaded.
-    pub(super) async fn offer(&self, file: &Arc<File>, revision: Revision) -> Result<Option<Hold>> {
+    /// Has the workers hold a revision that nobody changes any more.
+    pub(super) async fn offer(&self, file: &Arc<File>, revision: Revision) -> Result<Offer> {
+        let reporting = self.reporting.lock().await;
+        let is_later = |it: &DirtyCopy| it.revision > revision && !Arc::ptr_eq(&it.file, file);
+        if self.state.lock().dirty.as_ref().is_some_and(is_later) {
+            return Ok(Offer::Overtaken);
+        }
         // The masters may not know its directory, but the under store knows its key.
         let era = self.context.vfs.namespace().lost_below();
         if era != Ino(0) && self.is_stray(era) {
-            return Ok(None);
+            return Ok(Offer::Declined);
         }
-        let reporting = self.reporting.lock().await;
         let chosen = |_: &State| Some((file.clone(), revision));
         let hold = self.keep(Durability::Crash, &reporting, chosen).await?;
         let mut state = self.edit();
@@ -132,7 +145,7 @@ impl Turn<'_> {
         if hold.is_some() && state.has(file) {
             state.apply(Event::Froze);
         }
-        Ok(hold)
+        Ok(hold.map_or(Offer::Declined, Offer::Held))
     }
 
     /// Publishes such a revision, and returns its inode. After a conflict, `record` has another name.

@@ -7,6 +7,7 @@ use super::{
     disk::stopping,
     file::Draft,
     guard::{Changing, Turn},
+    handing::Offer,
     progress::{Custody, Event, Revision},
     streaming::Streaming,
 };
@@ -293,40 +294,18 @@ impl Turn<'_> {
         file: Arc<File>,
         revision: Revision,
     ) -> Result<()> {
-        let is_overtaken = self
-            .state
-            .lock()
-            .dirty
-            .as_ref()
-            .is_some_and(|it| it.revision > revision && !Arc::ptr_eq(&it.file, &file));
-        if !self.is_changed() || is_overtaken {
+        if !self.is_changed() {
             return self.check();
         }
         self.context.before_replacing(record.attr.ino).await?;
         let place = record.place.clone();
-        let ino = if record.is_scratch() {
-            self.publish_scratch(record, file, revision).await?
-        } else if let Some(hold) = self.offer(&file, revision).await? {
-            self.publish_held(record, (file, revision), hold).await?
-        } else {
-            // The rename of a directory may not have brought the data to which an empty file such as `_SUCCESS` belongs.
-            // Other errors show when it is published.
-            if let Some((dir, _)) = &record.place
-                && record.stored.is_none()
-                && file.metadata().is_ok_and(|file| file.len() == 0)
-                && let Err(error) = self.context.vfs.namespace().await_renames(*dir).await
-                && error.code.is_transient()
-            {
-                return Err(error);
+        let ino = match self.offer(&file, revision).await? {
+            Offer::Overtaken => return self.check(),
+            Offer::Held(hold) => self.publish_held(record, (file, revision), hold).await?,
+            Offer::Declined if record.is_scratch() => {
+                self.publish_scratch(record, file, revision).await?
             }
-            self.context
-                .commit(Version {
-                    draft: self,
-                    record,
-                    file,
-                    revision,
-                })
-                .await?
+            Offer::Declined => self.store_first(record, file, revision).await?,
         };
         self.announce(ino);
         let was_claimed = self.end_claim();
@@ -340,6 +319,39 @@ impl Turn<'_> {
         // A later copy continues this version.
         self.report_record().await;
         self.check()
+    }
+
+    /// Uploads a revision, and then publishes it.
+    async fn store_first(
+        &self,
+        record: &mut DraftRecord,
+        file: Arc<File>,
+        revision: Revision,
+    ) -> Result<Ino> {
+        let namespace = self.context.vfs.namespace();
+        if let Some((dir, name)) = &record.place {
+            let is_new_marker =
+                record.stored.is_none() && file.metadata().is_ok_and(|file| file.len() == 0);
+            // The rename of a directory may not have brought the data to which an empty file such as `_SUCCESS` belongs.
+            // Other errors show when it is published.
+            if is_new_marker
+                && let Err(error) = namespace.await_renames(*dir).await
+                && error.code.is_transient()
+            {
+                return Err(error);
+            }
+            // The store must have the version that this one replaces.
+            if self.may_be_held() {
+                namespace.flush(*dir, Some(name)).await?;
+            }
+        }
+        let version = Version {
+            draft: self,
+            record,
+            file,
+            revision,
+        };
+        self.context.commit(version).await
     }
 
     /// Returns whether the name was claimed.

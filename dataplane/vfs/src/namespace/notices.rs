@@ -70,7 +70,11 @@ impl Table {
 
     /// `dir` gives `None` for a directory that is not known.
     fn doubt(&self, dir: impl FnOnce() -> Option<Ino>, now: Instant) -> Option<Doubt> {
-        let is_noticed = |dir| [dir, EVERYWHERE].iter().any(|it| self.dirs.contains_key(it));
+        let is_noticed = |dir| {
+            [dir, EVERYWHERE]
+                .iter()
+                .any(|it| self.dirs.contains_key(it))
+        };
         if !self.dirs.is_empty() && dir().is_none_or(is_noticed) {
             return Some(Doubt::Notice);
         }
@@ -117,7 +121,8 @@ impl Namespace {
         let notices = &self.view.notices;
         let doubt = notices.table.read().doubt(dir, Instant::now());
         // Without a stream, nothing is cached.
-        let Some(doubt) = doubt.filter(|_| self.session.is_some() && !self.view.progress.is_broken())
+        let Some(doubt) =
+            doubt.filter(|_| self.session.is_some() && !self.view.progress.is_broken())
         else {
             return false;
         };
@@ -182,8 +187,12 @@ mod tests {
         table.hear(&message, start);
         let end = start + NOTICE_LASTS;
         table.caught_up(start + NOTICE_LASTS / 2);
-        let doubts = |table: &Table| [Some(Ino(7)), Some(Ino(8)), None].map(|dir| table.doubt(|| dir, end));
-        assert_eq!(doubts(&table), [Some(Doubt::Notice), None, Some(Doubt::Notice)]);
+        let doubts =
+            |table: &Table| [Some(Ino(7)), Some(Ino(8)), None].map(|dir| table.doubt(|| dir, end));
+        assert_eq!(
+            doubts(&table),
+            [Some(Doubt::Notice), None, Some(Doubt::Notice)]
+        );
         table.caught_up(end);
         assert_eq!(doubts(&table), [None; 3]);
     }

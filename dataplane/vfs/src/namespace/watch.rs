@@ -34,7 +34,12 @@ pub(super) async fn run(view: Arc<View>, session: Session, mut stream: Watch) {
 }
 
 /// `left_at`: the index that the previous stream has reached, if there was one.
-async fn follow(view: &View, session: &Session, stream: &mut Watch, mut left_at: Option<u64>) -> String {
+async fn follow(
+    view: &View,
+    session: &Session,
+    stream: &mut Watch,
+    mut left_at: Option<u64>,
+) -> String {
     loop {
         let message = match stream.next(view.reachability.suspected()).await {
             Ok(message) => message,
@@ -54,7 +59,9 @@ async fn follow(view: &View, session: &Session, stream: &mut Watch, mut left_at:
             let calls = view.master.calls();
             let session = session.id().0;
             // If it fails, the writer waits until the leader gives up.
-            tokio::spawn(async move { calls.catch_up(CatchUpRequest { session, confirmed }).await });
+            tokio::spawn(
+                async move { calls.catch_up(CatchUpRequest { session, confirmed }).await },
+            );
         }
     }
 }

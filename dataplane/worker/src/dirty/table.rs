@@ -271,6 +271,12 @@ impl Table {
         all.filter(|entry| !entry.row.is_clean || entry.is_orphan)
     }
 
+    /// Whether it has a file other than `own` whose upload has not failed.
+    pub(crate) fn is_uploading_beside(&self, own: ContentId) -> bool {
+        let mut others = self.entries.values().filter(|entry| entry.content != own);
+        others.any(|entry| entry.error.is_none())
+    }
+
     pub(crate) fn total(&self) -> Option<DirtyFiles> {
         DirtyFiles::total(self.unstored().map(Entry::dirty))
     }

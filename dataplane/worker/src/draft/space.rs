@@ -1,9 +1,9 @@
 //! Space on the tiers for files that are being written.
 
-use crate::draft::Drafts;
+use crate::{dirty::id_of, draft::Drafts};
 use forebay_cache::Store;
 use forebay_client::{Error, Reservation, Result, is_in_memory};
-use forebay_types::{Code, PAGE_SIZE, error::chain};
+use forebay_types::{Code, ContentId, PAGE_SIZE, error::chain};
 use rustix::{
     fs::{FallocateFlags, fallocate},
     io::Errno,
@@ -21,8 +21,9 @@ impl Drafts {
     /// Waits until eviction has freed `bytes` on the disk of a draft.
     pub(crate) async fn make_room(&self, draft: Arc<File>, bytes: u64) -> Result<()> {
         self.bases.trim(0);
+        let own = id_of(&draft)?;
         let attempt = move |store: &Store| Ok(request_room(store, &draft, bytes)?.then_some(()));
-        self.while_evicting(bytes, attempt).await
+        self.while_evicting(own, bytes, attempt).await
     }
 
     /// See [`forebay_client::LocalWorker::reserve`].
@@ -39,21 +40,27 @@ impl Drafts {
                 return Ok(ahead);
             }
         }
-        self.while_evicting(bytes, move |store| try_reserve(store, &draft, &wanted))
+        let own = id_of(&draft)?;
+        self.while_evicting(own, bytes, move |store| try_reserve(store, &draft, &wanted))
             .await
     }
 
-    /// Repeats an attempt to get `bytes` until it has a result.
+    /// Repeats an attempt to get `bytes` for the draft `own` until it has a result.
     async fn while_evicting<T: Send + 'static>(
         &self,
+        own: ContentId,
         bytes: u64,
         attempt: impl Fn(&Store) -> Result<Option<T>> + Clone + Send + 'static,
     ) -> Result<T> {
         let deadline = Instant::now() + EVICTION_TIMEOUT;
         while Instant::now() < deadline {
             let (store, attempt) = (self.store.clone(), attempt.clone());
-            if let Some(result) = self.disk.blocking(move || attempt(&store)).await? {
-                return Ok(result);
+            // A dirty file can be evicted after its upload.
+            let may_get_more = self.held.lock().is_uploading_beside(own);
+            match self.disk.blocking(move || attempt(&store)).await {
+                Ok(Some(result)) => return Ok(result),
+                Err(error) if error.code != Code::NoSpace || !may_get_more => return Err(error),
+                _ => {}
             }
             self.bases.trim(0);
             sleep(EVICTION_POLL).await;

@@ -5,6 +5,7 @@ use super::{
     writing::{volume_at, writable_volume},
     *,
 };
+use forebay_testkit::http::{get, metric};
 use std::io::ErrorKind;
 
 /// Without notices, about one round in ten sees an old state.

@@ -69,7 +69,9 @@ pub(super) fn assert_as_recorded(world: &World, masters: &str) {
     let recorded: Vec<Value> = serde_json::from_slice(&fs::read(file(world)).unwrap()).unwrap();
     let shown = show(masters);
     assert!(recorded.len() > 5);
-    for (then, now) in recorded.iter().zip(&shown) {
+    // Its dirty content is published at the start.
+    let is_settled = |(then, _): &(&Value, _)| then["path"] != "/back/dirty";
+    for (then, now) in recorded.iter().zip(&shown).filter(is_settled) {
         let is_kept = then
             .as_object()
             .unwrap()

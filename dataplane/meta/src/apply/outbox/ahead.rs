@@ -1,6 +1,6 @@
 //! Operations that change the tree ahead of its store.
 
-use super::{Key, keep_directory, rename::rename, version_of, want, wanted_file};
+use super::{Key, keep_directory, put, rename::rename, version_of, want, wanted_file};
 use crate::{
     apply::{
         lock,
@@ -19,6 +19,7 @@ pub(in crate::apply) fn apply(
     op: &Op,
     base: Ino,
     moves_directory: bool,
+    is_unread: bool,
 ) -> Result<Reply, Fault> {
     let inner = |txn: &Txn, ino| txn.state.counters.inner(ino);
     match op {
@@ -41,6 +42,10 @@ pub(in crate::apply) fn apply(
                 FileKind::Directory => Key::marker(&owner.child(name)),
             };
             want(txn, &key, Wanted::Nothing, shown)?;
+            if let Some(mut row) = key.row(txn)?.filter(|_| is_unread) {
+                row.deletes_any = true;
+                put(txn, &key, row)?;
+            }
             keep_directory(txn, dir, &owner)?;
             Ok(reply)
         }

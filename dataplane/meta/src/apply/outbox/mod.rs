@@ -99,6 +99,7 @@ fn want_since(
             since: row.since.min(since),
             changed,
             failure: None,
+            deletes_any: false,
             ..row
         },
         None => OutboxRow {
@@ -110,6 +111,7 @@ fn want_since(
             since,
             changed,
             failure: None,
+            deletes_any: false,
         },
     };
     put(txn, key, row)

@@ -19,13 +19,20 @@ use bytes::Bytes;
 use forebay_meta::Meta;
 use forebay_types::{Code, Level, MountId, ScratchContent};
 use parking_lot::Mutex;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{sync::Notify, time::Instant};
 
 /// Rows of a mount beyond which its writers wait.
 const MAX_ROWS: usize = 200_000;
 /// How long a call waits for rows before its client has to repeat it.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// How many surprises are remembered, and for how long.
+const SURPRISES: usize = 1_000;
+const REMEMBERED: Duration = Duration::from_hours(1);
 
 type Key = (MountId, Bytes);
 
@@ -48,6 +55,16 @@ struct State {
     urgent: BTreeMap<Subtree, Urgency>,
     /// The contents of uploads that may have to be repeated.
     unanswered: BTreeMap<Key, ScratchContent>,
+    /// The latest first.
+    surprises: VecDeque<(Instant, Surprise)>,
+}
+
+/// A row that has ended although the store has not got it.
+#[derive(Clone)]
+pub struct Surprise {
+    pub mount: MountId,
+    pub key: Bytes,
+    pub reason: &'static str,
 }
 
 #[derive(Default)]
@@ -122,6 +139,24 @@ impl Outbox {
             self.woken.notify_one();
         }
         state.mounts.entry(mount).or_default().changes += 1;
+    }
+
+    fn remember(&self, (mount, key): &Key, reason: &'static str) {
+        let surprise = Surprise {
+            mount: *mount,
+            key: key.clone(),
+            reason,
+        };
+        let surprises = &mut self.state.lock().surprises;
+        surprises.push_front((Instant::now(), surprise));
+        surprises.truncate(SURPRISES);
+    }
+
+    /// Those that this leader has met lately.
+    pub fn surprises(&self) -> Vec<Surprise> {
+        let surprises = &mut self.state.lock().surprises;
+        surprises.retain(|(at, _)| at.elapsed() < REMEMBERED);
+        surprises.iter().map(|(_, it)| it.clone()).collect()
     }
 
     /// Removes the contents that no worker may delete yet.

@@ -144,6 +144,7 @@ mod tests {
                 since: moment,
                 changed: moment,
                 failure: None,
+                deletes_any: false,
             };
             (Bytes::from(*key), row)
         };

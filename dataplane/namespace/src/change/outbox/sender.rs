@@ -11,7 +11,7 @@ use crate::{
 use bytes::Bytes;
 use forebay_concurrency::Backoff;
 use forebay_meta::{Command, OutboxRow, OutboxStep, Sent, Wanted};
-use forebay_types::{Code, Fingerprint, Ino, MountId, Name};
+use forebay_types::{Code, Ino, MountId, Name};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -28,6 +28,10 @@ const PLANNING_SHARE: u32 = 10;
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(15));
 /// How long another worker may take to offer its copy of a content that is out of reach.
 const TAKEOVER: Duration = Duration::from_secs(45);
+
+const OVERTAKEN: &str = "another program has changed it in the under store: its version stays, and a file that was written here is a conflict copy";
+const SOURCE_GONE: &str =
+    "the content that it was to get is changed or lost: the name shows what the under store has";
 
 /// The requests of one mount.
 #[derive(Default)]
@@ -193,34 +197,36 @@ impl Outbox {
     /// `failing`: for how long its requests have failed.
     async fn send(&self, key: &Key, revision: u64, failing: Duration) -> Result<()> {
         let begun = self.begin(key, revision).await?;
-        let Some((sent, seen)) = begun.and_then(|row| Some((row.sent?, row.seen))) else {
+        let Some((sent, row)) = begun.and_then(|mut row| Some((row.sent.take()?, row))) else {
             self.state.lock().unanswered.remove(key);
             return Ok(());
         };
-        let (step, result) = match self.request(key, sent, seen).await {
+        let (step, result) = match self.request(key, sent, row).await {
             Ok(step) => (step, Ok(())),
             Err(error) => (self.step_after(key.0, &error, failing), Err(error)),
         };
         let key_text = key.1.escape_ascii();
-        match &step {
-            OutboxStep::Overtaken { .. } => {
-                tracing::warn!(key = %key_text, "another program has changed a file in the under store: its version stays");
-            }
-            OutboxStep::SourceGone => {
-                tracing::warn!(key = %key_text, "the content of a file is gone: its name shows what the under store has");
-            }
+        let surprise = match &step {
+            OutboxStep::Overtaken { .. } => Some(OVERTAKEN),
+            OutboxStep::SourceGone => Some(SOURCE_GONE),
             OutboxStep::Failed(error) | OutboxStep::Refused(error) => {
                 tracing::debug!(%error, key = %key_text, "the store cannot follow the tree");
+                None
             }
-            _ => {}
+            _ => None,
+        };
+        if let Some(reason) = surprise {
+            tracing::warn!(key = %key_text, "{reason}");
+            self.remember(key, reason);
         }
-        let is_surprise = matches!(step, OutboxStep::Overtaken { .. } | OutboxStep::SourceGone);
         let is_answered = !matches!(step, OutboxStep::Failed(_));
         self.record(key, step).await?;
         if is_answered {
             self.state.lock().unanswered.remove(key);
         }
-        if is_surprise && let Some((dir, name)) = self.place_of(key)? {
+        if surprise.is_some()
+            && let Some((dir, name)) = self.place_of(key)?
+        {
             self.sync.compare_surprising(dir, &name).await?;
         }
         result
@@ -243,19 +249,22 @@ impl Outbox {
         }
     }
 
-    async fn request(
-        &self,
-        key: &Key,
-        sent: Sent,
-        seen: Option<Fingerprint>,
-    ) -> Result<OutboxStep> {
+    async fn request(&self, key: &Key, sent: Sent, row: OutboxRow) -> Result<OutboxStep> {
         if let Wanted::Marker(dir) = sent.wanted
             && !self.meta.is_shorter(dir, 0)?
         {
             // Its files keep it in the store.
-            return Ok(OutboxStep::Stored(seen));
+            return Ok(OutboxStep::Stored(row.seen));
         }
-        match self.runner.follow(key.0, &key.1, sent, seen).await {
+        let deletes_any = row.deletes_any && row.revision == sent.revision;
+        let mut step = self.runner.follow(key.0, &key.1, sent, row.seen).await;
+        if deletes_any && step.as_ref().is_err_and(|it| it.code == Code::Stale) {
+            step = self
+                .runner
+                .remove_older(key.0, &key.1, row.changed.ns)
+                .await;
+        }
+        match step {
             Err(error) if error.code == Code::Stale => {
                 let table = self
                     .place_of(key)?

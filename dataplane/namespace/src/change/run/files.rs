@@ -35,7 +35,7 @@ pub(in crate::change) enum Removal {
     Copied,
 }
 
-async fn object(store: &dyn UnderStore, key: &[u8]) -> Result<Option<Object>> {
+pub(super) async fn object(store: &dyn UnderStore, key: &[u8]) -> Result<Option<Object>> {
     match store.stat(key).await {
         Err(error) if error.code == Code::NotFound => Ok(None),
         found => Ok(Some(found?)),

@@ -1,6 +1,9 @@
 //! The request that a row of the outbox needs.
 
-use super::{Removal, Runner, files::reference};
+use super::{
+    Removal, Runner,
+    files::{object, reference},
+};
 use crate::error::{Error, Result};
 use bytes::Bytes;
 use forebay_meta::{OutboxStep, Sent, Wanted};
@@ -51,6 +54,25 @@ impl Runner {
             }
         };
         stored.map(OutboxStep::Stored)
+    }
+
+    /// Deletes the version that a key has, if it is from before a time. `Stale`: it may be a later one.
+    pub(in crate::change) async fn remove_older(
+        &self,
+        mount: MountId,
+        key: &Bytes,
+        before_ns: i64,
+    ) -> Result<OutboxStep> {
+        /// Stores date objects in whole seconds.
+        const PRECISION_NS: i64 = 1_000_000_000;
+        if let Some(found) = object(&*self.mounts.store(mount)?, key).await? {
+            if found.mtime_ns + PRECISION_NS > before_ns {
+                return Err(Error::new(Code::Stale, "it was written after its removal"));
+            }
+            let found = reference(mount, key, found.fingerprint);
+            self.remove(&found, Removal::Copied).await?;
+        }
+        Ok(OutboxStep::Stored(None))
     }
 
     async fn follow_rename(
