@@ -154,7 +154,7 @@ impl Cluster {
                 meta: Arc::new(Meta::open(Arc::new(MemKv::new()), 1 << 16).unwrap()),
                 log: Mutex::default(),
             },
-            Arc::<Fleet>::default(),
+            Fleet::new(),
         );
         state.run(Command::InitCluster {
             cluster: name.to_owned(),

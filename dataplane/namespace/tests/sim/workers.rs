@@ -4,6 +4,7 @@ use crate::chance::{travel, up_to};
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_client::commit::after_move;
+use forebay_concurrency::Locks;
 use forebay_namespace::{
     change::WriteThrough,
     error::{Error, Result},
@@ -15,11 +16,17 @@ use forebay_types::{Code, FileId, FileRef, Fingerprint, MountId, Side};
 use forebay_ufs::{Description, NewObject, UnderStore};
 use futures::{StreamExt as _, TryStreamExt as _, stream, stream::BoxStream};
 use parking_lot::Mutex;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+};
 use tokio::sync::mpsc;
 
 #[derive(Default)]
 pub(crate) struct Fleet {
+    own: Weak<Fleet>,
+    /// By the numbers of the held contents that are being uploaded.
+    uploading: Locks<Option<u64>>,
     pub(crate) stores: Mutex<BTreeMap<MountId, Arc<dyn UnderStore>>>,
     pub(crate) leader: Mutex<Option<(WriteThrough, Shutdown)>>,
     /// The contents of held files, by their numbers.
@@ -47,6 +54,13 @@ pub(crate) async fn read(
 }
 
 impl Fleet {
+    pub(crate) fn new() -> Arc<Fleet> {
+        Arc::new_cyclic(|own| Fleet {
+            own: own.clone(),
+            ..Fleet::default()
+        })
+    }
+
     pub(crate) fn store(&self, mount: MountId) -> Arc<dyn UnderStore> {
         self.stores.lock()[&mount].clone()
     }
@@ -121,9 +135,17 @@ impl Fleet {
         if task.is_held {
             let bytes = self.read(&file).await?;
             let replaces = task.replaces.map(Fingerprint::from);
-            let stored = self
-                .upload((file.mount, &task.key), bytes, replaces)
-                .await?;
+            let alone = self
+                .uploading
+                .take(file.scratch_content().map(|it| it.id))
+                .await;
+            let fleet = self.own.upgrade().unwrap();
+            // It outlives its leader.
+            let upload = tokio::spawn(async move {
+                let _alone = alone;
+                fleet.upload((file.mount, &task.key), bytes, replaces).await
+            });
+            let stored = upload.await.unwrap()?;
             travel().await;
             return Ok(CopyEvent {
                 copy: Some(stored.into()),

@@ -18,6 +18,7 @@ use bytes::Bytes;
 use early::EarlyPuts;
 use forebay_cache::Store;
 use forebay_client::{DraftRecord, Error, Master, Result, Upload, disk::Disk};
+use forebay_concurrency::Locks;
 use forebay_proto::v1::BehaviorRequest;
 use forebay_service::Shutdown;
 use forebay_types::{AccessChange, Code, Fingerprint, Ranges, ShownMount, strict::is_columnar};
@@ -59,6 +60,8 @@ pub(crate) struct Uploads {
     streams: Streams,
     early: EarlyPuts,
     pub(crate) moves: Moves,
+    /// By the ids of the held contents that are being uploaded.
+    pub(crate) held: Locks<u64>,
     /// The directory with a record of each multipart upload.
     records: PathBuf,
     /// What all uploads together may have in memory: a quarter of the budget, and at least one part.
@@ -106,6 +109,7 @@ impl Uploads {
             streams: Streams::default(),
             early: EarlyPuts::default(),
             moves: Moves::default(),
+            held: Locks::default(),
             records,
             room: Semaphore::new((room / PERMIT) as usize),
             parts: (room / PART_SIZE / 2).clamp(PARTS[0], PARTS[1]) as usize,
