@@ -128,6 +128,10 @@ impl Store {
         if state.leases > 0 && leased.len() < MAX_LEASED && !leased.contains(&id) {
             leased.push(id);
         }
+        // Without a reader, it is being fetched, which ends soon.
+        if state.readers == 0 && state.leases > 0 {
+            return Readiness::Deferred;
+        }
         Readiness::InUse
     }
 

@@ -89,6 +89,22 @@ fn a_file_that_was_read_ahead_goes_before_those_of_a_higher_priority() {
 }
 
 #[test]
+fn a_file_that_is_being_fetched_goes_before_those_of_a_higher_priority() {
+    let fixture = Fixture::new(&fast(), 10 * MIB);
+    let store = fixture.open();
+    configure(&store, &[("cache_rules", "high:priority=high")]);
+    for (ino, key) in [(0, "high"), (1, "high"), (2, "normal"), (3, "normal")] {
+        put(&store, ino, key, 5 * MIB / 2);
+    }
+    let fills = [2, 3].map(|ino| store.get(id(ino)).unwrap());
+    store.maintain();
+    drop(fills);
+    store.maintain();
+    assert!(cached(&store).starts_with(&[0, 1]));
+    assert!(cached(&store).len() < 4);
+}
+
+#[test]
 fn a_ttl_counts_from_the_fill_across_restarts_and_spares_pins() {
     let fixture = Fixture::new(&fast(), 10 * MIB);
     let store = fixture.open();
