@@ -1,7 +1,7 @@
 //! Calls on an inode that the caller has found earlier, and that may have vanished since.
 
 use crate::{
-    namespace::{Leased, Listing},
+    namespace::{Leased, Listing, Writer},
     vfs::Vfs,
 };
 use forebay_client::{Error, Result};
@@ -55,7 +55,9 @@ impl Vfs {
                 return Ok(None);
             };
             let parent = found.map_or(dir, |attr| attr.ino);
-            self.namespace().follow_writers(|| Some(parent)).await;
+            // No volume has this number.
+            let own = Writer::Here(0);
+            self.namespace().follow_writers(own, || Some(parent)).await;
             found = self.lookup(parent, &name).await?.value;
             if found.is_none() {
                 return Ok(None);

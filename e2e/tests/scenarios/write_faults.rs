@@ -3,10 +3,13 @@
 use crate::{
     editing::refusal,
     store::Store,
-    world::{World, eventually},
+    world::{BUCKET, World, eventually},
     writing::{BACK, PATIENCE, THROUGH, await_closed},
 };
-use forebay_testkit::s3::{Effect, Fault, Op};
+use forebay_testkit::{
+    process::Forebay,
+    s3::{Effect, Fault, Op},
+};
 use rustix::io::Errno;
 use std::{
     fs::{self, File},
@@ -62,50 +65,60 @@ fn a_file_whose_close_has_failed_is_stored_when_the_store_takes_it() {
 #[test]
 fn unsent_files_are_listed_and_then_retried_or_discarded() {
     let [store, _] = Store::both(BACK);
-    store.put("run/old", b"");
-    let (mut local, world) = (store.mount(), &store.world);
+    store.put("x/run/old", b"");
+    let world = &store.world;
+    let uri = |prefix: &str| format!("s3://{BUCKET}/{prefix}");
+    let local = world.local_of("1GiB", &BACK, &[&format!("/own={}", uri("own"))]);
+    let mount = || {
+        let master = crate::releases::local_master(world);
+        let command = Forebay::new("fs").unwrap().args(["--master", &master]);
+        let command = command.args(["mount", "/x", &uri("x")]).args(BACK);
+        let command = command.s3(&world.server.endpoint, Some(&world.credentials));
+        command.output().unwrap();
+    };
     let deny = || {
         let denial = Fault::new(Effect::AccessDenied).on(Op::Put);
         world.server.inject(denial)
     };
+    mount();
     let denied = deny();
     for (name, content) in [
-        ("run/model", "ours"),
-        ("run/taken", "ours"),
-        ("run/_SUCCESS", ""),
-        ("runner", "junk"),
+        ("x/run/model", "ours"),
+        ("x/run/taken", "ours"),
+        ("x/run/_SUCCESS", ""),
+        ("x/runner", "junk"),
     ] {
         fs::write(world.at(name), content).unwrap();
     }
-    let unmount = world.fs_at_master(&["unmount", "--force", "/"]);
+    let unmount = world.fs_at_master(&["unmount", "--force", "/x"]);
     unmount.output().unwrap();
     eventually("they are set aside", 3 * PATIENCE, || {
         let unsent = fs::read_dir(world.dir.path().join("cache/unsent"));
         unsent.is_ok_and(|files| files.count() == 4)
     });
-    store.put("run/taken", b"theirs");
-    local.process.kill();
-    drop((local, denied));
+    drop(denied);
+    store.put("x/run/taken", b"theirs");
 
-    let _local = store.mount();
+    mount();
     let problems = world.fs(&["problems"], "");
-    assert_eq!(problems.matches("unsent").count(), 4, "{problems}");
+    assert_eq!(problems.matches(" unsent ").count(), 4, "{problems}");
     let denied = deny();
-    assert!(refusal(world, &["retry", "/run"]).contains("permission to put"));
-    assert!(refusal(world, &["discard", "/run"]).contains("use -r"));
+    assert!(refusal(world, &["retry", "/x/run"]).contains("permission to put"));
+    assert!(refusal(world, &["discard", "/x/run"]).contains("use -r"));
     denied.lift();
-    let stored = world.fs(&["retry"], "run");
-    assert!(stored.ends_with("stored /run/_SUCCESS\n"), "{stored}");
-    assert_eq!(fs::read(world.at("run/model")).unwrap(), b"ours");
-    store.assert_has("run/taken", "theirs");
+    let stored = world.fs(&["retry"], "x/run");
+    assert!(stored.ends_with("stored /x/run/_SUCCESS\n"), "{stored}");
+    assert_eq!(fs::read(world.at("x/run/model")).unwrap(), b"ours");
+    store.assert_has("x/run/taken", "theirs");
     let mut keys = store.keys().into_iter();
-    let beside = keys.find(|key| key.starts_with("run/taken.conflict-"));
+    let beside = keys.find(|key| key.starts_with("x/run/taken.conflict-"));
     store.assert_has(&beside.unwrap(), "ours");
 
-    assert_eq!(world.fs(&["discard"], "runner"), "discarded /runner\n");
-    assert_eq!(store.get("runner"), None);
+    assert_eq!(world.fs(&["discard"], "x/runner"), "discarded /x/runner\n");
+    assert_eq!(store.get("x/runner"), None);
     let unsent = fs::read_dir(world.dir.path().join("cache/unsent"));
     assert_eq!(unsent.unwrap().count(), 0);
+    assert!(local.stop().unwrap().success());
 }
 
 #[test]
@@ -213,13 +226,13 @@ fn a_rename_of_a_directory_that_fails_midway_is_finished_or_undone_later() {
     assert!(store.get("new/a").is_some());
     assert_eq!(shown(), ["old"]);
     drop(denials);
-    store.flush();
+    world.fs(&["flush"], "");
     assert_eq!(store.keys(), ["old/a", "old/b"]);
 
     let denial = deny(Op::Delete, "");
     fs::rename(world.at("old"), world.at("new")).unwrap();
     assert_eq!(shown(), ["new"]);
     drop(denial);
-    store.flush();
+    world.fs(&["flush"], "");
     assert_eq!(store.keys(), ["new/", "new/a", "new/b"]);
 }

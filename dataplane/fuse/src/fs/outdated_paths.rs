@@ -77,7 +77,7 @@ impl<B: Backing> Fs<B> {
 
     /// To be called before a directory is read. Returns whether other nodes are changing it.
     pub(super) async fn follow_writers(&self, dir: Ino) -> bool {
-        self.is_shared() && self.namespace().follow_writers(|| Some(dir)).await
+        self.is_shared() && self.volume().follow_writers(|| Some(dir)).await
     }
 
     /// Checks the answer to a lookup.
@@ -119,12 +119,13 @@ impl<B: Backing> Fs<B> {
         {
             let looked_up = || Some(self.looked_up(node)?.0);
             let dir = || looked_up().or_else(|| namespace.directory_of(ino));
-            is_outdated = namespace.follow_writers(dir).await && namespace.has_just_changed(ino);
+            is_outdated =
+                self.volume().follow_writers(dir).await && namespace.has_just_changed(ino);
         }
         if is_outdated {
             self.inodes().forget(node);
         }
-        if is_outdated || namespace.has_directory_just_moved() {
+        if is_outdated || self.volume().has_directory_just_moved() {
             return self.refuse(thread, node);
         }
         Ok(())
@@ -140,7 +141,7 @@ impl<B: Backing> Fs<B> {
     }
 
     fn may_refuse_for_move(&self, thread: u32) -> bool {
-        self.namespace().has_directory_just_moved() && !self.second_opens.has(thread)
+        self.volume().has_directory_just_moved() && !self.second_opens.has(thread)
     }
 
     fn refuse(&self, thread: u32, node: Ino) -> Result<()> {

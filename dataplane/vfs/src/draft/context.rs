@@ -1,10 +1,13 @@
 //! What all drafts of a volume share.
 
 use super::{directory_times::DirectoryTimes, held::Held, name_index::NameIndex, table::Drafts};
-use crate::vfs::Vfs;
+use crate::{namespace::Writer, vfs::Vfs};
 use async_trait::async_trait;
-use forebay_client::{Error, LocalWorker, Result};
-use forebay_types::{Code, Ino, Name};
+use forebay_client::{
+    Error, LocalWorker, Result,
+    session::{Author, Permit},
+};
+use forebay_types::{Attr, Code, FileKind, Ino, Name, Op};
 use std::sync::{Arc, Weak};
 use tokio::runtime::Handle;
 
@@ -48,6 +51,30 @@ impl Context {
     pub(crate) fn worker(&self) -> Result<&Arc<dyn LocalWorker>> {
         let none = || Error::new(Code::ReadOnly, "writing needs a worker on this node");
         self.vfs.local_worker().ok_or_else(none)
+    }
+
+    pub(crate) fn as_writer(&self) -> Writer {
+        Writer::Here(std::ptr::from_ref(self).addr())
+    }
+
+    /// Applies an operation on names in `dirs`, which the other volumes of this process then see at their next `open`.
+    pub(crate) async fn apply(
+        &self,
+        dirs: &[Ino],
+        op: Op,
+        author: Author,
+        permit: Permit<'_>,
+    ) -> Result<Option<Attr>> {
+        let is_rename = matches!(op, Op::Rename { .. });
+        let may_move = matches!(op, Op::RemoveDir { .. } | Op::Exchange { .. });
+        let namespace = self.vfs.namespace();
+        let applied = namespace.apply_as(op, author, permit).await?;
+        let is_of_file = applied.is_some_and(|attr| attr.kind == FileKind::File);
+        let is_move = may_move || is_rename && !is_of_file;
+        for dir in dirs {
+            namespace.give_notice(self.as_writer(), *dir, is_move);
+        }
+        Ok(applied)
     }
 
     pub(crate) fn observer(&self) -> Option<Arc<dyn Observer>> {

@@ -83,8 +83,10 @@ impl Draft {
         let has_only_grown =
             record.is_live && !record.conflict && self.state.lock().progress.has_only_grown();
         let extends = if has_only_grown { record.attr.ino.0 } else { 0 };
-        let published = namespace
-            .apply_as(
+        let published = self
+            .context
+            .apply(
+                &[dir],
                 publish,
                 Author {
                     since,

@@ -28,6 +28,7 @@ mod writing;
 
 pub use entries::Entries;
 pub use listing::{Leased, Listed, Listing};
+pub(crate) use notices::Writer;
 pub use view::Invalidation;
 
 use bytes::Bytes;

@@ -3,6 +3,8 @@
 //! Before a change returns elsewhere, this process has confirmed a *notice* for its directory. Where it has one, it catches
 //! up with the leader before it answers. It does so everywhere if it has heard nothing for a while, because the leader may
 //! have given up on it.
+//!
+//! The volumes of this process share its cache, but each has a kernel that lags. So they give notices to each other, too.
 
 use super::Namespace;
 use forebay_proto::{NOTICE_LASTS, NOTICE_PATIENCE, v1::Invalidation};
@@ -10,6 +12,7 @@ use forebay_types::Ino;
 use parking_lot::RwLock;
 use quick_cache::sync::Cache;
 use std::{
+    cell::LazyCell,
     collections::HashMap,
     time::{Duration, Instant},
 };
@@ -26,6 +29,13 @@ const MOST: usize = 4_096;
 /// Stands for all directories.
 const EVERYWHERE: Ino = Ino(0);
 
+/// A volume of this process, or all others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Writer {
+    Here(usize),
+    Elsewhere,
+}
+
 /// Why a call has to catch up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Doubt {
@@ -33,49 +43,72 @@ enum Doubt {
     Silence,
 }
 
-/// Pure.
-struct Table {
-    /// When the last notice of each directory has arrived.
+/// The notices of one writer.
+#[derive(Default)]
+struct Given {
+    /// When the last one of each directory has arrived.
     dirs: HashMap<Ino, Instant>,
-    /// The stream has had no gap up to this time.
-    heard: Instant,
     moved: Option<Instant>,
 }
 
+/// Pure.
+struct Table {
+    given: HashMap<Writer, Given>,
+    /// The stream has had no gap up to this time.
+    heard: Instant,
+}
+
 impl Table {
+    fn new(now: Instant) -> Table {
+        Table {
+            given: HashMap::new(),
+            heard: now,
+        }
+    }
+
+    fn note(&mut self, writer: Writer, dir: Ino, is_move: bool, now: Instant) {
+        let given = self.given.entry(writer).or_default();
+        let has_room = given.dirs.len() < MOST;
+        given
+            .dirs
+            .insert(if has_room { dir } else { EVERYWHERE }, now);
+        if is_move {
+            given.moved = Some(now);
+        }
+    }
+
     fn hear(&mut self, message: &Invalidation, now: Instant) {
         // After a gap, a notice may still be in the buffers.
         if now < self.heard + SILENCE {
             self.heard = now;
         }
         for notice in &message.notices {
-            let has_room = self.dirs.len() < MOST;
-            let dir = if has_room {
-                Ino(notice.dir)
-            } else {
-                EVERYWHERE
-            };
-            self.dirs.insert(dir, now);
-            if notice.is_move {
-                self.moved = Some(now);
-            }
+            self.note(Writer::Elsewhere, Ino(notice.dir), notice.is_move, now);
         }
     }
 
     /// The cache has all changes from before `asked`.
     fn caught_up(&mut self, asked: Instant) {
         self.heard = self.heard.max(asked);
-        self.dirs.retain(|_, since| asked < *since + NOTICE_LASTS);
+        self.given.retain(|_, given| {
+            given.dirs.retain(|_, since| asked < *since + NOTICE_LASTS);
+            !given.dirs.is_empty()
+        });
+    }
+
+    fn of_others(&self, own: Writer) -> impl Iterator<Item = &Given> {
+        let others = self.given.iter().filter(move |(writer, _)| **writer != own);
+        others.map(|(_, given)| given)
     }
 
     /// `dir` gives `None` for a directory that is not known.
-    fn doubt(&self, dir: impl FnOnce() -> Option<Ino>, now: Instant) -> Option<Doubt> {
-        let is_noticed = |dir| {
-            [dir, EVERYWHERE]
-                .iter()
-                .any(|it| self.dirs.contains_key(it))
+    fn doubt(&self, own: Writer, dir: impl FnOnce() -> Option<Ino>, now: Instant) -> Option<Doubt> {
+        let dir = LazyCell::new(dir);
+        let concerns = |given: &Given| {
+            let has = |dir| given.dirs.contains_key(&dir);
+            has(EVERYWHERE) || dir.is_none_or(has)
         };
-        if !self.dirs.is_empty() && dir().is_none_or(is_noticed) {
+        if self.of_others(own).any(concerns) {
             return Some(Doubt::Notice);
         }
         (now >= self.heard + SILENCE).then_some(Doubt::Silence)
@@ -90,13 +123,8 @@ pub(super) struct Notices {
 
 impl Notices {
     pub(super) fn new() -> Notices {
-        let table = Table {
-            dirs: HashMap::new(),
-            heard: Instant::now(),
-            moved: None,
-        };
         Notices {
-            table: RwLock::new(table),
+            table: RwLock::new(Table::new(Instant::now())),
             changed: Cache::new(MOST),
         }
     }
@@ -115,11 +143,21 @@ impl Notices {
 }
 
 impl Namespace {
-    /// Catches up if another node may have changed a directory, and returns whether it may. `dir` gives `None` for one that
+    /// Gives the other volumes of this process a notice.
+    pub(crate) fn give_notice(&self, writer: Writer, dir: Ino, is_move: bool) {
+        let mut table = self.view.notices.table.write();
+        table.note(writer, dir, is_move, Instant::now());
+    }
+
+    /// Catches up if another writer than `own` may have changed a directory, and returns whether it may. `dir` gives `None` for one that
     /// is not known. Without masters, the last known answers serve.
-    pub async fn follow_writers(&self, dir: impl FnOnce() -> Option<Ino>) -> bool {
+    pub(crate) async fn follow_writers(
+        &self,
+        own: Writer,
+        dir: impl FnOnce() -> Option<Ino>,
+    ) -> bool {
         let notices = &self.view.notices;
-        let doubt = notices.table.read().doubt(dir, Instant::now());
+        let doubt = notices.table.read().doubt(own, dir, Instant::now());
         // Without a stream, nothing is cached.
         let Some(doubt) =
             doubt.filter(|_| self.session.is_some() && !self.view.progress.is_broken())
@@ -152,10 +190,11 @@ impl Namespace {
         changed.is_some_and(|at| at.elapsed() < LAG)
     }
 
-    /// Whether a kernel may still know a directory by a name that another node has taken from it.
-    pub fn has_directory_just_moved(&self) -> bool {
-        let moved = self.view.notices.table.read().moved;
-        moved.is_some_and(|at| at.elapsed() < LAG)
+    /// Whether a kernel may still know a directory by a name that another writer than `own` has taken from it.
+    pub(crate) fn has_directory_just_moved(&self, own: Writer) -> bool {
+        let table = self.view.notices.table.read();
+        let mut moves = table.of_others(own).filter_map(|given| given.moved);
+        moves.any(|at| at.elapsed() < LAG)
     }
 }
 
@@ -164,18 +203,12 @@ mod tests {
     use super::*;
     use forebay_proto::v1::Notice;
 
-    fn table(start: Instant) -> Table {
-        Table {
-            dirs: HashMap::new(),
-            heard: start,
-            moved: None,
-        }
-    }
+    const OWN: Writer = Writer::Here(1);
 
     #[test]
     fn a_notice_ends_only_by_catching_up_after_its_time() {
         let start = Instant::now();
-        let mut table = table(start);
+        let mut table = Table::new(start);
         let notice = Notice {
             dir: 7,
             ..Notice::default()
@@ -185,10 +218,12 @@ mod tests {
             ..Invalidation::default()
         };
         table.hear(&message, start);
+        table.note(OWN, Ino(8), false, start);
         let end = start + NOTICE_LASTS;
         table.caught_up(start + NOTICE_LASTS / 2);
-        let doubts =
-            |table: &Table| [Some(Ino(7)), Some(Ino(8)), None].map(|dir| table.doubt(|| dir, end));
+        let doubts = |table: &Table| {
+            [Some(Ino(7)), Some(Ino(8)), None].map(|dir| table.doubt(OWN, || dir, end))
+        };
         assert_eq!(
             doubts(&table),
             [Some(Doubt::Notice), None, Some(Doubt::Notice)]
@@ -200,11 +235,11 @@ mod tests {
     #[test]
     fn no_message_makes_up_for_a_gap() {
         let start = Instant::now();
-        let mut table = table(start);
+        let mut table = Table::new(start);
         let late = start + SILENCE;
         table.hear(&Invalidation::default(), late);
-        assert_eq!(table.doubt(|| None, late), Some(Doubt::Silence));
+        assert_eq!(table.doubt(OWN, || None, late), Some(Doubt::Silence));
         table.caught_up(late);
-        assert_eq!(table.doubt(|| None, late), None);
+        assert_eq!(table.doubt(OWN, || None, late), None);
     }
 }

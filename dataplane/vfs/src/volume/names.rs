@@ -57,6 +57,19 @@ fn is_linked(attr: &Attr) -> bool {
 }
 
 impl Volume {
+    /// Catches up if other volumes may have changed a directory, and returns whether they may. `dir` gives `None` for one
+    /// that is not known.
+    pub async fn follow_writers(&self, dir: impl FnOnce() -> Option<Ino>) -> bool {
+        let own = self.context.as_writer();
+        self.namespace().follow_writers(own, dir).await
+    }
+
+    /// Whether a kernel may still know a directory by a name that another volume has taken from it.
+    pub fn has_directory_just_moved(&self) -> bool {
+        let own = self.context.as_writer();
+        self.namespace().has_directory_just_moved(own)
+    }
+
     /// A name in a directory. Ready at the first poll when cached.
     pub async fn lookup(&self, dir: Ino, name: &Name) -> Result<Leased<Option<Entry>>> {
         self.look_up(dir, name, self.vfs().lookup(dir, name)).await
@@ -198,8 +211,9 @@ impl Volume {
     ) -> Result<Option<Attr>> {
         let started_ns = now_ns();
         let applied = self
-            .namespace()
-            .apply_as(
+            .context
+            .apply(
+                dirs,
                 op,
                 Author {
                     holder: self.holder.id,

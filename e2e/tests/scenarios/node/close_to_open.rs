@@ -5,13 +5,33 @@ use super::{
     writing::{volume_at, writable_volume},
     *,
 };
-use forebay_testkit::http::{get, metric};
+use forebay_testkit::{
+    http::{get, metric},
+    process::Local,
+};
 use std::io::ErrorKind;
 
-/// Without notices, about one round in ten sees an old state.
-const ROUNDS: usize = 60;
+/// Without notices, one of the first five sees an old state.
+const ROUNDS: usize = 20;
 
-/// Calls `check` with the volume that writes, and with each kind of volume on another node, in each mode.
+/// The whole tree, in a FUSE host of its own on the second worker.
+fn other_node(node: &Node, writable: bool) -> Local {
+    let dir = node.world.dir.path();
+    let at = dir.join(format!("other-{writable}"));
+    fs::create_dir(&at).unwrap();
+    let master = node.master.addresses();
+    let socket = volume_at(node, 1).worker_socket;
+    let mount_point = at.display();
+    let config = at.with_extension("toml");
+    let text = format!(
+        "mount_point = '{mount_point}'\nmaster = '{master}'\nworker_socket = '{socket}'\nwritable = {writable}"
+    );
+    fs::write(&config, text).unwrap();
+    let command = Forebay::new("fuse").unwrap().arg("--config").arg(config);
+    Local::configured(command, &at).unwrap()
+}
+
+/// Calls `check` with the volume that writes, and with each kind of reader, in each mode.
 fn for_each_reader(check: impl Fn(&Path, &Path)) {
     for mode in ["through", "back", "scratch"] {
         let node = Node::in_cluster(1, 2);
@@ -21,13 +41,14 @@ fn for_each_reader(check: impl Fn(&Path, &Path)) {
         } else {
             writable_volume(&node, mode)
         };
-        let read_only = Volume {
-            worker_socket: volume_at(&node, 1).worker_socket,
-            ..node.volume("read-only", "/ns/x")
-        };
-        let readers = [volume_at(&node, 1), read_only].map(|it| node.attach(&it).unwrap());
+        let others = [true, false].map(|writable| other_node(&node, writable));
+        let readers = [
+            others[0].mount_point.join("ns/x"),
+            others[1].mount_point.join("ns/x"),
+            node.attach(&volume_at(&node, 1)).unwrap(),
+        ];
         node.await_workers();
-        for (dir, reader) in ["a", "b"].into_iter().zip(readers) {
+        for (dir, reader) in ["a", "b", "c"].into_iter().zip(readers) {
             println!("{mode}, {}", reader.display());
             fs::create_dir(writer.join(dir)).unwrap();
             check(&writer.join(dir), &reader.join(dir));
@@ -65,7 +86,7 @@ fn files_show_their_last_change() {
 fn a_path_leads_into_the_directory_that_has_taken_its_name() {
     for_each_reader(|writer, reader| {
         fs::create_dir(writer.join("latest")).unwrap();
-        for round in (0..ROUNDS / 3).map(|round| round.to_string()) {
+        for round in (0..ROUNDS / 4).map(|round| round.to_string()) {
             fs::create_dir(writer.join("new")).unwrap();
             for name in ["step", &round] {
                 fs::write(writer.join("new").join(name), &round).unwrap();
@@ -86,8 +107,8 @@ fn reading_beside_a_directory_that_is_written_costs_no_call() {
     node.world.put_bytes("x/samples/1", b"sample");
     let writer = writable_volume(&node, "back");
     fs::create_dir(writer.join("checkpoints")).unwrap();
-    let reader = node.attach(&volume_at(&node, 1)).unwrap();
-    let read = || fs::read(reader.join("samples/1")).unwrap();
+    let reader = other_node(&node, true);
+    let read = || fs::read(reader.mount_point.join("ns/x/samples/1")).unwrap();
     read();
     fs::write(writer.join("checkpoints/1"), "weights").unwrap();
 
@@ -97,10 +118,11 @@ fn reading_beside_a_directory_that_is_written_costs_no_call() {
         metric(&all, r#"forebay_master_calls_total{method="CatchUp"}"#) as usize
     };
     let before = calls();
-    for _ in 0..ROUNDS {
+    for _ in 0..100 {
         read();
     }
-    assert!(calls() - before < ROUNDS / 10);
+    // The confirmation of the notice is one, and a loaded machine may seem silent.
+    assert!(calls() - before <= 3);
 }
 
 #[test]

@@ -100,7 +100,7 @@ fn start_playground(world: &World, dir: &str, args: &str) -> Playground {
 }
 
 /// The address of the master of a `forebay local`.
-fn local_master(world: &World) -> String {
+pub(crate) fn local_master(world: &World) -> String {
     let mut master = [0; 4096];
     let length = rustix::fs::getxattr(world.mount_point(), "user.forebay.master", &mut master);
     String::from_utf8(master[..length.unwrap()].to_vec()).unwrap()
