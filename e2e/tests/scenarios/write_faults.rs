@@ -73,6 +73,7 @@ fn unsent_files_are_listed_and_then_retried_or_discarded() {
         let master = crate::releases::local_master(world);
         let command = Forebay::new("fs").unwrap().args(["--master", &master]);
         let command = command.args(["mount", "/x", &uri("x")]).args(BACK);
+        let command = command.args(["--option", "copies=1"]);
         let command = command.s3(&world.server.endpoint, Some(&world.credentials));
         command.output().unwrap();
     };
@@ -235,4 +236,16 @@ fn a_rename_of_a_directory_that_fails_midway_is_finished_or_undone_later() {
     drop(denial);
     world.fs(&["flush"], "");
     assert_eq!(store.keys(), ["new/", "new/a", "new/b"]);
+}
+
+#[test]
+fn waiting_for_a_marker_fails_if_the_store_refuses_its_data() {
+    let store = Store::bucket(BACK);
+    let (_local, world) = (store.mount(), &store.world);
+    let denial = Fault::new(Effect::AccessDenied).on(Op::Put).below("part");
+    let _denied = world.server.inject(denial);
+    fs::write(world.at("part"), "data").unwrap();
+    fs::write(world.at("_SUCCESS"), "").unwrap();
+    assert!(refusal(world, &["flush", "/_SUCCESS"]).contains("permission to put"));
+    assert!(store.keys().is_empty());
 }

@@ -1,13 +1,17 @@
 //! Waits until a store has what the tree had at an index of the journal.
 
-use super::{Outbox, PATIENCE, Urgency};
+use super::{
+    Outbox, PATIENCE, Urgency, is_within,
+    plan::{Rows, waits_for},
+};
 use crate::{
     change::key_locks::Subtree,
     error::{Error, Result},
     paths::prefix_in,
     tree::unknown,
 };
-use forebay_meta::{Meta, OutboxRow};
+use bytes::Bytes;
+use forebay_meta::{Meta, OutboxRow, SendFailure};
 use forebay_proto::v1::Flush;
 use forebay_types::{Code, Ino, Name};
 use std::{pin::pin, time::Duration};
@@ -17,25 +21,41 @@ use tokio::time::{Instant, timeout};
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// The rows of a subtree that have been there since an index.
-fn rows_of(meta: &Meta, (mount, prefix): &Subtree, index: u64) -> Result<Vec<OutboxRow>> {
-    let below = meta.outbox(*mount, prefix)?.into_iter();
-    let mut rows: Vec<_> = below.map(|(_, row)| row).collect();
+fn rows_of(meta: &Meta, (mount, prefix): &Subtree, index: u64) -> Result<Vec<(Bytes, OutboxRow)>> {
+    let mut rows = meta.outbox(*mount, prefix)?;
     if let Some(own) = prefix.strip_suffix(b"/") {
-        rows.extend(meta.outbox_row(*mount, own)?);
+        let row = meta.outbox_row(*mount, own)?;
+        rows.extend(row.map(|row| (Bytes::copy_from_slice(own), row)));
     }
-    rows.retain(|row| row.since.index <= index);
+    rows.retain(|(_, row)| row.since.index <= index);
     Ok(rows)
+}
+
+/// The failure of a row outside of a subtree, if the `rows` of that wait for such a one.
+fn failure_ahead(
+    meta: &Meta,
+    (mount, prefix): &Subtree,
+    rows: &Rows,
+) -> Result<Option<SendFailure>> {
+    if rows.is_empty() || rows.iter().any(|(_, row)| row.sent.is_some()) {
+        return Ok(None);
+    }
+    let mut failing = meta.outbox(*mount, b"")?;
+    failing.retain(|(key, row)| row.failure.is_some() && !is_within(key, prefix));
+    if !waits_for(rows, &failing) {
+        return Ok(None);
+    }
+    Ok(failing.pop().and_then(|(_, row)| row.failure))
 }
 
 /// `Renaming`: the store is still getting such rows. `Unconfirmed`: a request has failed since the index, for a reason that
 /// may pass. `Internal`: the store has refused one.
 fn require(meta: &Meta, subtree: &Subtree, index: u64) -> Result<()> {
     let rows = rows_of(meta, subtree, index)?;
-    let failures = rows.iter().filter_map(|row| row.failure.as_ref());
-    if let Some(failure) = failures
-        .filter(|it| it.index > index)
-        .max_by_key(|it| it.is_refusal)
-    {
+    let failures = rows.iter().filter_map(|(_, row)| row.failure.clone());
+    let failures = failures.filter(|it| it.index > index);
+    let failures = failures.chain(failure_ahead(meta, subtree, &rows)?);
+    if let Some(failure) = failures.max_by_key(|it| it.is_refusal) {
         let code = if failure.is_refusal {
             Code::Internal
         } else {

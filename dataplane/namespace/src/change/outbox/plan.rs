@@ -44,8 +44,8 @@ impl<'a> Order<'a> {
         let changed = row.changed.index;
         let follows_others = match row.wanted {
             Wanted::Nothing if key.ends_with(b"/") => {
-                let mut others = below(self.rows, key).iter().skip(1);
-                others.any(|(_, other)| other.wanted == Wanted::Nothing)
+                let mut others = below(self.rows, key).iter();
+                others.any(|(other, row)| other != key && row.wanted == Wanted::Nothing)
             }
             Wanted::Nothing => self.oldest_file <= changed || self.refused.contains(&changed),
             Wanted::File { is_empty: true, .. } => {
@@ -78,6 +78,12 @@ pub(super) fn due(
     let mut due: Vec<_> = rows.iter().filter(is_due).collect();
     due.sort_by_key(|(key, row)| (row.since.index > urgent(key), row.since));
     due
+}
+
+/// Whether one of some rows waits for one of the `others`.
+pub(super) fn waits_for(rows: &Rows, others: &Rows) -> bool {
+    let order = Order::of(others);
+    rows.iter().any(|(key, row)| order.must_wait(key, row))
 }
 
 fn sources_of(row: &OutboxRow) -> impl Iterator<Item = &Bytes> {
