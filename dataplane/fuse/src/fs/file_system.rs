@@ -23,6 +23,7 @@ use crate::{
     metrics::Metrics,
 };
 use forebay_client::{LocalWorker, LockSession, disk::Disk, sharing};
+use forebay_concurrency::Locks;
 use forebay_types::{Attr, Code, FileKind, Ino, Name, Special, strict::Walker};
 use forebay_vfs::{
     Entry, Leased, Listing, Namespace, Place, Served, Space, Target, Usage, Vfs, Volume,
@@ -70,6 +71,9 @@ pub(super) struct Writing {
     pub(super) lock_owners: Mutex<HashMap<u64, Vec<u64>>>,
     /// By node, the name and the serial number with which the kernel has looked it up last.
     pub(super) lookups: Cache<Ino, (Place, Ino)>,
+    /// Exclusive while a name is taken from its file, and shared while that is opened for writing. Otherwise the new draft
+    /// would miss the change, and end as a conflict copy.
+    pub(super) naming: Locks<Place>,
     pub(super) served: Served,
     leased: Mutex<LeasedNames>,
     serials: Serials,
@@ -163,6 +167,7 @@ impl<B: Backing> Fs<B> {
             flocks,
             lock_owners: Mutex::default(),
             lookups: Cache::new(LOOKUPS),
+            naming: Locks::default(),
             served: Served::default(),
             leased: Mutex::new(LeasedNames::new(Instant::now(), with.is_inherited)),
             serials: Serials::default(),

@@ -10,6 +10,7 @@ use crate::inodes::{Backing, Inode, is_mutable, master_ino};
 use forebay_client::DraftRecord;
 use forebay_types::{Attr, Code, Ino, PAGE_SIZE};
 use forebay_vfs::{Data, Durability, NewFile, Start, Writer};
+use futures::future::OptionFuture;
 use rustix::fs::{FallocateFlags, OFlags};
 use std::{
     fs::File,
@@ -127,6 +128,9 @@ impl<B: Backing> Fs<B> {
         may_move_on: bool,
         thread: u32,
     ) -> Result<(Writer, bool)> {
+        let name = self.writing.as_ref().zip(self.looked_up(node));
+        let name = name.map(|(writing, place)| writing.naming.of(place).read_owned());
+        let _name_stays = OptionFuture::from(name).await;
         let nodes = &self.drafts.nodes;
         let shown = nodes.ino(node);
         let is_meant = |record: &DraftRecord| {

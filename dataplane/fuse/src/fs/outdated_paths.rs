@@ -1,6 +1,6 @@
 //! Keeps an `open` from following a name that another node has changed before the call.
 //!
-//! The kernel caches names, and learns of their changes a moment after this process. A request that may have come by such a
+//! The kernel caches names, and learns of their changes a moment after this process. An `open` that may have come by such a
 //! name gets `ESTALE`. The kernel then looks the whole path up again, but only once, so the second attempt always passes.
 
 use super::{
@@ -80,27 +80,18 @@ impl<B: Backing> Fs<B> {
         self.is_shared() && self.volume().follow_writers(|| Some(dir)).await
     }
 
-    /// Checks the answer to a lookup.
-    pub(super) fn check_lookup(
-        &self,
-        thread: u32,
-        parent: Ino,
-        found: Option<Found>,
-    ) -> Result<()> {
+    /// Notes the answer to a lookup. That never gets `ESTALE`, because the kernel would not repeat a `mkdir`.
+    pub(super) fn note_lookup(&self, thread: u32, found: Option<Found>) {
         if !self.is_shared() {
-            return Ok(());
+            return;
         }
         let is_second = self.paths.take(thread) == Some(Step::Refused);
         let step = match found {
             Some(_) if is_second => Step::Refused,
             Some(found) if found.is_fresh => Step::LookedUp(found.attr.ino),
-            None if !is_second && self.may_refuse_for_move(thread) => {
-                return self.refuse(thread, parent);
-            }
-            _ => return Ok(()),
+            _ => return,
         };
         self.paths.note(thread, step);
-        Ok(())
     }
 
     /// Fails with `ESTALE` if the path by which a thread opens a node may lead elsewhere by now.
@@ -134,14 +125,10 @@ impl<B: Backing> Fs<B> {
     /// As [`Fs::check_path`] for a directory, whose listing catches up by itself.
     pub(crate) fn check_directory_path(&self, thread: u32, node: Ino) -> Result<()> {
         let is_first = self.is_shared() && self.paths.take(thread) != Some(Step::Refused);
-        if is_first && self.may_refuse_for_move(thread) {
+        if is_first && self.volume().has_directory_just_moved() {
             return self.refuse(thread, node);
         }
         Ok(())
-    }
-
-    fn may_refuse_for_move(&self, thread: u32) -> bool {
-        self.volume().has_directory_just_moved() && !self.second_opens.has(thread)
     }
 
     fn refuse(&self, thread: u32, node: Ino) -> Result<()> {

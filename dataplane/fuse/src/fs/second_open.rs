@@ -110,7 +110,7 @@ impl<B: Backing> Fs<B> {
             Some(flags) => Box::pin(self.open_ahead(thread, (parent, name), flags)).await,
             None => self.lookup(parent, name).await,
         }?;
-        self.check_lookup(thread, parent, found.value)?;
+        self.note_lookup(thread, found.value);
         Ok(found)
     }
 

@@ -196,6 +196,7 @@ impl Invalidator {
         });
         let changes: Vec<_> = first.into_iter().chain(waiting.take(most)).collect();
         let mut is_all = false;
+        let mut barriers = Vec::new();
         let (fs, device) = (&self.mount.fs, &self.mount.device);
         let (mut inodes, mut parents) = (BTreeSet::new(), BTreeSet::new());
         let (mut names, mut files) = (Vec::new(), Vec::new());
@@ -219,6 +220,7 @@ impl Invalidator {
                 }
                 Invalidation::Uploaded(ino) => drop(self.drop_backing(ino)),
                 Invalidation::All => is_all = true,
+                Invalidation::Barrier(barrier) => barriers.push(barrier),
             }
         }
         self.send(&names);
@@ -236,6 +238,7 @@ impl Invalidator {
         if is_all {
             self.all();
         }
+        drop(barriers);
     }
 
     /// Lets the next `open` of a file find its content anew. Returns its node, if that has another number.

@@ -29,7 +29,7 @@ mod writing;
 pub use entries::Entries;
 pub use listing::{Leased, Listed, Listing};
 pub(crate) use notices::Writer;
-pub use view::Invalidation;
+pub use view::{Barrier, Invalidation};
 
 use bytes::Bytes;
 use cache::{Miss, Trust};

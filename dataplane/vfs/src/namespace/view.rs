@@ -15,7 +15,7 @@ use forebay_client::{Master, Result};
 use forebay_proto::v1;
 use forebay_types::{Ino, Name};
 use std::{future::Future, time::Instant};
-use tokio::sync::broadcast;
+use tokio::sync::{broadcast, mpsc};
 
 /// Invalidations that a receiver may lag behind.
 const BACKLOG: usize = 4_096;
@@ -34,7 +34,21 @@ pub enum Invalidation {
     Uploaded(Ino),
     /// Everything that was ever handed out.
     All,
+    /// Nothing. The receiver drops it when it has passed on all that came before.
+    Barrier(Barrier),
 }
+
+/// Somebody waits until all of its clones are dropped.
+#[derive(Clone, Debug)]
+pub struct Barrier(mpsc::Sender<()>);
+
+impl PartialEq for Barrier {
+    fn eq(&self, other: &Barrier) -> bool {
+        self.0.same_channel(&other.0)
+    }
+}
+
+impl Eq for Barrier {}
 
 /// The cached answers, whether the masters are reachable, and the receivers of invalidations.
 pub(super) struct View {
@@ -170,6 +184,13 @@ impl View {
         self.reachability.broke();
         self.cache.unwatched();
         self.invalidate_all();
+    }
+
+    /// Resolves when the receivers have passed on all invalidations so far.
+    pub(super) fn passed_on(&self) -> impl Future<Output = ()> + use<> {
+        let (barrier, mut dropped) = mpsc::channel(1);
+        self.invalidate(Invalidation::Barrier(Barrier(barrier)));
+        async move { dropped.recv().await.unwrap_or_default() }
     }
 
     /// Makes all receivers ask again for everything.

@@ -8,11 +8,15 @@ use forebay_client::{
 };
 use forebay_proto::v1::CatchUpRequest;
 use forebay_types::Ino;
+use futures::future::OptionFuture;
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 
 /// Clients that lost the master together reconnect spread over this time.
 const SPREAD: Duration = Duration::from_secs(1);
+/// How long the confirmation of a directory's move waits for the kernels to forget its name. That needs the lock of its
+/// parent, which a program may hold while it waits for the mover to confirm.
+const KERNEL: Duration = Duration::from_millis(100);
 
 /// Follows the stream for ever, opening it again whenever it breaks.
 pub(super) async fn run(view: Arc<View>, session: Session, mut stream: Watch) {
@@ -54,14 +58,17 @@ async fn follow(
             view.progress.restart();
         }
         let confirmed: Vec<_> = message.notices.iter().map(|it| it.serial).collect();
+        let has_move = message.notices.iter().any(|it| it.is_move);
         view.apply(message);
         if !confirmed.is_empty() {
             let calls = view.master.calls();
             let session = session.id().0;
-            // If it fails, the writer waits until the leader gives up.
-            tokio::spawn(
-                async move { calls.catch_up(CatchUpRequest { session, confirmed }).await },
-            );
+            let kernels = has_move.then(|| timeout(KERNEL, view.passed_on()));
+            tokio::spawn(async move {
+                OptionFuture::from(kernels).await;
+                // If it fails, the writer waits until the leader gives up.
+                calls.catch_up(CatchUpRequest { session, confirmed }).await
+            });
         }
     }
 }

@@ -137,3 +137,15 @@ fn a_node_that_was_stopped_sees_what_has_returned_without_it() {
     node.process.signal(Signal::CONT);
     assert_missing(&reader.join("file"));
 }
+
+#[test]
+fn moves_of_another_node_make_no_call_fail() {
+    for_each_reader(|writer, reader| {
+        for round in (0..ROUNDS / 4).map(|round| round.to_string()) {
+            fs::create_dir(writer.join("new")).unwrap();
+            fs::remove_dir(writer.join("new")).unwrap();
+            let made = fs::create_dir(reader.join(round));
+            assert!(made.is_ok() || made.unwrap_err().kind() == ErrorKind::ReadOnlyFilesystem);
+        }
+    });
+}

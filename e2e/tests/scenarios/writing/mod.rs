@@ -466,3 +466,37 @@ fn what_the_store_refuses_is_kept_on_this_node() {
     store.assert_has("closed", "closed");
     store.assert_has("open", "open");
 }
+
+#[test]
+fn rotating_a_log_beside_its_writer_makes_no_conflict_copy() {
+    for store in [THROUGH, BACK].map(Store::bucket) {
+        let _local = store.mount();
+        let log = store.world.at("log");
+        let append = || {
+            let file = OpenOptions::new().create(true).append(true).open(&log);
+            file.unwrap().write_all(b"line\n").unwrap();
+        };
+        let rotate = || {
+            for turn in 0..20 {
+                eventually("the log has some lines", PATIENCE, || {
+                    fs::metadata(&log).is_ok_and(|log| log.len() > 10)
+                });
+                if turn % 2 == 0 {
+                    fs::rename(&log, store.world.at(&format!("log.{turn}"))).unwrap();
+                } else {
+                    fs::remove_file(&log).unwrap();
+                }
+            }
+        };
+        thread::scope(|scope| {
+            let rotator = scope.spawn(rotate);
+            while !rotator.is_finished() {
+                append();
+            }
+        });
+        store.flush();
+        let mut copies = store.keys();
+        copies.retain(|key| key.contains(".conflict-"));
+        assert_eq!(copies, [""; 0], "{store}");
+    }
+}
