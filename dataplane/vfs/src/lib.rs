@@ -36,7 +36,7 @@ pub use draft::{DirtySnapshot, DraftId, Durability, Observer, Place, Snapshot, n
 pub use handle::{ReadHandle, Source};
 pub use homes::FileHomes;
 pub use locate::Located;
-pub use namespace::{Invalidation, Leased, Listed, Listing, Namespace, Resolved, Usage};
+pub use namespace::{Barrier, Invalidation, Leased, Listed, Listing, Namespace, Resolved, Usage};
 pub use served::Served;
 pub use vfs::{NodeWorker, Vfs};
 pub use volume::{

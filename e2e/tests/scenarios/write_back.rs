@@ -331,3 +331,26 @@ fn an_upload_changes_neither_the_number_nor_the_times_of_a_file() {
         assert_eq!(store.world.server.stats().get, 0);
     }
 }
+
+#[test]
+fn a_directory_with_held_files_is_listed_while_the_store_has_others_there() {
+    let store = Store::bucket(["--option", "write=back", "--option", "sync=1h"]);
+    let at = |name: &str| store.world.at(name);
+    let names: Vec<_> = (0..12).map(|number| format!("docs/{number}")).collect();
+    for name in &names {
+        store.put(name, b"old");
+    }
+    let _local = store.mount();
+    let held = Fault::new(Effect::Hold).on(Op::Put);
+    let _held = store.world.server.inject(held);
+    fs::rename(at("docs"), at("moved")).unwrap();
+    fs::create_dir(at("docs")).unwrap();
+    for name in &names {
+        fs::write(at(name), "new").unwrap();
+    }
+    // No object has the key of a held content, and some stores refuse to be asked for it.
+    let refusal = Fault::new(Effect::InvalidRequest).on(Op::Head).below("/");
+    let _refusal = store.world.server.inject(refusal);
+    assert_eq!(fs::read_dir(at("docs")).unwrap().count(), names.len());
+    store.world.fs(&["sync"], "docs/1");
+}

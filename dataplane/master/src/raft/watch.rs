@@ -395,7 +395,6 @@ impl Pending {
         let inodes = invalidated.inodes.iter().map(|ino| ino.0);
         self.changes.uploaded.extend(inodes);
         self.changes.reported = index;
-        self.changes.index = index;
     }
 
     /// As many items as fit into a message.

@@ -125,6 +125,9 @@ impl Names {
         ) else {
             return Ok(EntryChanges::default());
         };
+        if self.context.meta.is_elsewhere(ino)? {
+            return Ok(EntryChanges::default());
+        }
         let store = self.context.mounts.store(file.mount)?;
         match find(&*store, &file.key).await? {
             Some(kind) if existing_file(&self.context.meta, ino)?.is(&kind) => {
@@ -167,6 +170,10 @@ impl Names {
         let Some(file) = self.context.meta.file_ref(ino)? else {
             return Ok(false);
         };
+        // The store has yet to get it.
+        if self.context.meta.is_elsewhere(ino)? {
+            return Ok(true);
+        }
         match self.context.mounts.store(file.mount)?.stat(&file.key).await {
             Ok(object) => {
                 let known = existing_file(&self.context.meta, ino)?;

@@ -144,7 +144,7 @@ impl View {
         };
         for ino in message.uploaded.into_iter().map(Ino) {
             let change = MetadataChange::Inode(ino);
-            self.cache.invalidate_up_to(&[change], index);
+            self.cache.invalidate(&[change]);
             self.invalidate(Invalidation::Uploaded(ino));
         }
         if changes.is_empty() {

@@ -99,6 +99,7 @@ pub(super) fn write_while_replaced(mut node: Node, at: &Path) {
     assert!(lines > 1000 && changes > 10);
     // Nothing is taken for open any more, and no conflict was seen.
     await_closed(&at.join("log"));
+    node.flush();
     // A scratch mount has no under store.
     let log = node.object("log").unwrap_or_else(|| {
         assert_eq!(node.world.server.stats().put, 0);

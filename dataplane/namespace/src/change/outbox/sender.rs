@@ -29,7 +29,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_sec
 /// How long another worker may take to offer its copy of a content that is out of reach.
 const TAKEOVER: Duration = Duration::from_secs(45);
 
-const OVERTAKEN: &str = "another program has changed it in the under store: its version stays, and a file that was written here is a conflict copy";
+const OVERTAKEN: &str = "another program has changed it in the under store: its version stays, and any that was written here is a conflict copy";
 const SOURCE_GONE: &str =
     "the content that it was to get is changed or lost: the name shows what the under store has";
 
