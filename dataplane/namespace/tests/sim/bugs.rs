@@ -1,6 +1,13 @@
 //! Bugs that are planted to see that the checks find them. Each takes one of the namespace's protections away, at a port.
 
-use crate::{scenario, simulate};
+use crate::{
+    chance::up_to,
+    scenario::{self, Stores},
+    simulate,
+    store::Profile,
+    writer::{Mode, write},
+};
+use forebay_types::SyncPolicy;
 use std::cell::Cell;
 
 /// A bug has to be found within this many seeds.
@@ -39,11 +46,15 @@ impl Bug {
 
 /// Panics unless a seed fails with the bug, and passes without it.
 fn assert_found(bug: Bug) {
-    let failure = |seed| Some((seed, simulate(seed, scenario::run).0.err()?));
+    assert_found_by(bug, scenario::run);
+}
+
+fn assert_found_by(bug: Bug, scenario: impl AsyncFn() -> Result<(), String>) {
+    let failure = |seed| Some((seed, simulate(seed, &scenario).0.err()?));
     let found = bug.during(|| (0..SEEDS).find_map(failure));
     let (seed, why) = found.unwrap_or_else(|| panic!("{SEEDS} seeds do not find {bug:?}"));
     println!("seed {seed} finds {bug:?}: {why}");
-    assert_eq!(simulate(seed, scenario::run).0, Ok(()));
+    assert_eq!(simulate(seed, &scenario).0, Ok(()));
 }
 
 #[test]
@@ -68,5 +79,30 @@ fn an_upload_that_is_not_repeated_is_found() {
 
 #[test]
 fn an_upload_into_a_renamed_directory_is_found() {
-    assert_found(Bug::RecallsAreIgnored);
+    // The masters refuse such an upload, so the harm is an object that stays under the old name.
+    assert_found_by(Bug::RecallsAreIgnored, async || {
+        let stores = Stores::new(Profile::Minio, Profile::Minio);
+        stores.p.set("d/a", "old");
+        let cluster = stores.cluster("one", ["", ""], SyncPolicy::Always);
+        let rename = async {
+            up_to(500).await;
+            cluster.rename("/m/d/", "/m/e/").await
+        };
+        let mut acknowledged = None;
+        let written = write(
+            &cluster,
+            ("/m/d/b", "new"),
+            Mode::Through,
+            &mut acknowledged,
+        );
+        let is_renamed = futures::join!(written, rename).1.is_ok();
+        match stores
+            .files()
+            .into_keys()
+            .find(|key| key.starts_with("/m/d/"))
+        {
+            Some(key) if is_renamed => Err(format!("{key} stays after the rename")),
+            _ => Ok(()),
+        }
+    });
 }
