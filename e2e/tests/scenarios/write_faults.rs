@@ -95,7 +95,8 @@ fn unsent_files_are_listed_and_then_retried_or_discarded() {
     unmount.output().unwrap();
     eventually("they are set aside", 3 * PATIENCE, || {
         let unsent = fs::read_dir(world.dir.path().join("cache/unsent"));
-        unsent.is_ok_and(|files| files.count() == 4)
+        // Each has a directory and a record.
+        unsent.is_ok_and(|entries| entries.count() == 2 * 4)
     });
     drop(denied);
     store.put("x/run/taken", b"theirs");
@@ -104,7 +105,8 @@ fn unsent_files_are_listed_and_then_retried_or_discarded() {
     let problems = world.fs(&["problems"], "");
     assert_eq!(problems.matches(" unsent ").count(), 4, "{problems}");
     let denied = deny();
-    assert!(refusal(world, &["retry", "/x/run"]).contains("permission to put"));
+    let refused = refusal(world, &["retry", "/x/run"]);
+    assert!(refused.contains("permission to put"), "{refused}");
     assert!(refusal(world, &["discard", "/x/run"]).contains("use -r"));
     denied.lift();
     let stored = world.fs(&["retry"], "x/run");

@@ -171,11 +171,16 @@ impl UnsentService {
                 .drafts
                 .writable_mount(&uri, service, &mount_path)
         };
-        let any = mount_on("").ok_or_else(|| {
-            refused(&format!(
-                "first mount its under store for writing at {mount_path} again"
-            ))
-        })?;
+        let any = self
+            .engine
+            .sources
+            .await_mount(|| mount_on(""))
+            .await
+            .ok_or_else(|| {
+                refused(&format!(
+                    "first mount its under store for writing at {mount_path} again"
+                ))
+            })?;
         let mount = mount_on(&service).or(force.then_some(any)).ok_or_else(|| {
             refused(&format!(
                 "it was written for another service: mount {uri} of {service} again, or use --force"

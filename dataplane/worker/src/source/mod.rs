@@ -378,12 +378,31 @@ impl Sources {
         mount: MountId,
         outdated: Option<&Arc<MountedStore>>,
     ) -> Option<Arc<MountedStore>> {
+        let is_new = |found: &Arc<_>| outdated.is_none_or(|old| !Arc::ptr_eq(old, found));
+        let find = || {
+            self.view
+                .borrow()
+                .mounts
+                .get(&mount)
+                .cloned()
+                .filter(is_new)
+        };
+        self.await_mount(find).await
+    }
+
+    /// Gives the news of a mount time to arrive, until `find` has found it.
+    pub(crate) async fn await_mount<T>(&self, find: impl Fn() -> Option<T>) -> Option<T> {
         self.suspect();
         let mut views = self.view.subscribe();
-        let is_new = |found: &Arc<_>| outdated.is_none_or(|old| !Arc::ptr_eq(old, found));
-        let known = views.wait_for(|view| view.mounts.get(&mount).is_some_and(is_new));
-        let view = timeout(MOUNT_WAIT, known).await.ok()?.ok()?;
-        view.mounts.get(&mount).cloned()
+        let found = async {
+            loop {
+                if let Some(found) = find() {
+                    return Some(found);
+                }
+                views.changed().await.ok()?;
+            }
+        };
+        timeout(MOUNT_WAIT, found).await.ok()?
     }
 }
 
