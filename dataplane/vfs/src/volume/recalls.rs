@@ -5,6 +5,7 @@ use crate::draft::{Draft, in_turns};
 use forebay_client::{Result, call::after_renames};
 use forebay_proto::v1::{HoldRequest, Recall, RecallState};
 use forebay_types::{FileRef, Ino, Name};
+use futures::future::{join, join_all};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -127,7 +128,7 @@ impl Volume {
             .leased_drafts()
             .into_iter()
             .filter(|(dir, _)| dirs.contains(dir));
-        let mut drafts: Vec<_> = meant.map(|(_, draft)| draft).collect();
+        let drafts: Vec<_> = meant.map(|(_, draft)| draft).collect();
         let answer = RecallState {
             id: recall.id,
             is_answered: true,
@@ -135,16 +136,25 @@ impl Volume {
                 .iter()
                 .any(|draft| draft.writers() > 0 || draft.is_dirty()),
         };
-        drafts.retain(|draft| {
-            !self.holder.parked.lock().contains(&draft.id) && !ended.is_cancelled()
-        });
-        let stand_still = in_turns(drafts.iter().collect(), |turns| async move {
+        let (parked, drafts): (Vec<_>, Vec<_>) = drafts
+            .iter()
+            .filter(|_| !ended.is_cancelled())
+            .partition(|draft| self.holder.parked.lock().contains(&draft.id));
+        let (volume, ended) = (&self, &ended);
+        let stand_still = in_turns(drafts, |turns| async move {
             // The volume may have ended.
             let _ = answers.send(answer).await;
             ended.cancelled().await;
-            self.follow_moves(&turns).await;
+            volume.follow_moves(&turns).await;
         });
-        stand_still.await;
+        // The rename that has their turns may be waiting for this one, or may end first.
+        let go_on_standing = parked.into_iter().map(|draft| {
+            in_turns(vec![draft], |turns| async move {
+                ended.cancelled().await;
+                volume.follow_moves(&turns).await;
+            })
+        });
+        join(stand_still, join_all(go_on_standing)).await;
     }
 
     /// Follows the renames that a leader has made without knowing of the leases.

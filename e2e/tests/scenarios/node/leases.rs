@@ -84,6 +84,33 @@ fn an_upload_that_a_rename_has_missed_follows_its_directory() {
 }
 
 #[test]
+fn an_open_file_follows_a_rename_that_has_waited_for_that_of_its_own_node() {
+    let (node, here, mut there) = start("through");
+    let hold = |key| {
+        node.world
+            .server
+            .inject(Fault::new(Effect::Hold).on(Op::Put).below(key))
+    };
+    there.run("os.mkdir('first'); file = open('tmp/f', 'wb', 0); file.write(b'early')");
+    let own = hold("x/first/");
+    there.send("os.rename('tmp', 'first'); file.write(b' and late'); file.close()");
+    assert!(own.wait_for_hits(1, PATIENCE));
+    thread::scope(|scope| {
+        let renamed = scope.spawn(|| fs::rename(here.join("first"), here.join("second")));
+        eventually("the second rename waits", PATIENCE, || {
+            node.calls("Rename") >= 2
+        });
+        own.lift();
+        renamed.join().unwrap().unwrap();
+    });
+    assert_eq!(there.answer().unwrap(), "ok");
+    assert_eq!(names(&here), ["second"]);
+    assert_eq!(names(&here.join("second")), ["f"]);
+    assert_eq!(node.object("second/f").unwrap(), b"early and late");
+    there.end();
+}
+
+#[test]
 fn a_conflict_copy_that_is_replaced_gets_a_conflict_copy() {
     let (node, here, mut there) = start("back");
     let copies = || {

@@ -47,6 +47,16 @@ impl Node {
         metric(&answer.unwrap().1, &format!("forebay_worker_{name}")) as u64
     }
 
+    /// How often the first master has got a call.
+    pub(super) fn calls(&self, method: &str) -> u64 {
+        let master = self.playground.role("master").next().unwrap();
+        let all = get(&master.http, "/metrics").unwrap().1;
+        metric(
+            &all,
+            &format!(r#"forebay_master_calls_total{{method="{method}"}}"#),
+        ) as u64
+    }
+
     pub(super) fn await_workers(&self) {
         let count = self.playground.role("worker").count();
         eventually("the workers know each other", PATIENCE, || {
