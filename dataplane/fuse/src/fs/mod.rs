@@ -25,6 +25,7 @@ mod outdated_paths;
 pub(crate) mod ownership;
 mod parting;
 mod reading;
+mod replaced_directories;
 mod request;
 mod second_open;
 mod seen;

@@ -71,7 +71,9 @@ impl Volume {
         }
         if let Some(dir) = moved.attr.filter(|attr| attr.kind == FileKind::Directory) {
             self.check_unwritten(to.0, &to.1).await?;
-            return self.rename_directory(&dirs, rename, dir.ino).await;
+            self.rename_directory(&dirs, rename, dir.ino).await?;
+            self.report_new_name(to);
+            return Ok(());
         }
         self.retain(&replaced).await?;
         self.publish_closed(None).await;

@@ -1,13 +1,14 @@
 //! When a change has returned on one node, the next `open` or `opendir` on another one sees it.
 
 use super::{
+    one_winner::two_programs,
     scratch,
     writing::{volume_at, writable_volume},
     *,
 };
 use forebay_testkit::{
-    http::{get, metric},
     process::Local,
+    s3::{Effect, Fault, Op},
 };
 use std::io::ErrorKind;
 
@@ -112,17 +113,12 @@ fn reading_beside_a_directory_that_is_written_costs_no_call() {
     read();
     fs::write(writer.join("checkpoints/1"), "weights").unwrap();
 
-    let master = node.playground.role("master").next().unwrap();
-    let calls = || {
-        let all = get(&master.http, "/metrics").unwrap().1;
-        metric(&all, r#"forebay_master_calls_total{method="CatchUp"}"#) as usize
-    };
-    let before = calls();
+    let before = node.calls("CatchUp");
     for _ in 0..100 {
         read();
     }
     // The confirmation of the notice is one, and a loaded machine may seem silent.
-    assert!(calls() - before <= 3);
+    assert!(node.calls("CatchUp") - before <= 3);
 }
 
 #[test]
@@ -136,6 +132,29 @@ fn a_node_that_was_stopped_sees_what_has_returned_without_it() {
     crate::releases::run(master.address.as_ref().unwrap(), "fs rm /ns/x/file");
     node.process.signal(Signal::CONT);
     assert_missing(&reader.join("file"));
+}
+
+#[test]
+fn a_directory_stays_usable_if_it_has_moved_away_just_before_its_name_was_replaced() {
+    let node = Node::in_cluster(1, 2);
+    let [mut one, mut other] = two_programs(&node, "through", &[]);
+    one.run("for name in 'current', 'staging': os.mkdir(name); write(name + '/model', b'x')");
+    one.run("file = open('current/model')");
+    let slow = node
+        .world
+        .server
+        .inject(Fault::new(Effect::Hold).on(Op::Put).below("x/previous"));
+    other.send("os.rename('current', 'previous')");
+    assert!(slow.wait_for_hits(1, PATIENCE));
+    one.send("os.rename('staging', 'current')");
+    eventually("the second rename waits", PATIENCE, || {
+        node.calls("Rename") >= 2
+    });
+    slow.lift();
+    assert_eq!([&one, &other].map(|it| it.answer().unwrap()), ["ok"; 2]);
+    one.run("assert os.listdir('previous') == ['model']; write('previous/new', b'')");
+    one.end();
+    other.end();
 }
 
 #[test]

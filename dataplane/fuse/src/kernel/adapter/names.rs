@@ -24,9 +24,19 @@ use rustix::fs::RenameFlags;
 use std::time::Duration;
 
 /// What the kernel learns of a name that it may keep for `lease`, and whose attributes are `valid` for so long.
-fn entry(fs: &Fs<BackingFile>, attr: &Attr, lease: Duration, valid: Duration) -> EntryOut {
+fn entry(
+    fs: &Fs<BackingFile>,
+    at: (Ino, &[u8]),
+    attr: &Attr,
+    lease: Duration,
+    valid: Duration,
+) -> EntryOut {
     let (stat, valid) = leased_stat(fs, attr, valid);
-    EntryOut::new(attr.ino.0, stat, kernel_lease(lease), valid)
+    let mut entry = EntryOut::new(attr.ino.0, stat, kernel_lease(lease), valid);
+    if attr.kind == FileKind::Directory && fs.is_writable() {
+        entry.generation = fs.replaced.show(at, attr.ino);
+    }
+    entry
 }
 
 /// The same for a file that is created and opened. The shortest lease spares the request with which the kernel checks the
@@ -37,9 +47,15 @@ pub(super) fn created(fs: &Fs<BackingFile>, attr: &Attr) -> EntryOut {
 }
 
 /// The reply to a request that creates a name without opening it.
-fn answer_made(fs: &Fs<BackingFile>, op: Op, made: Result<Attr, Failure>, reply: Reply) {
+fn answer_made(
+    fs: &Fs<BackingFile>,
+    op: Op,
+    at: (Ino, &[u8]),
+    made: Result<Attr, Failure>,
+    reply: Reply,
+) {
     match made {
-        Ok(attr) => reply.value(&entry(fs, &attr, Duration::ZERO, Duration::ZERO)),
+        Ok(attr) => reply.value(&entry(fs, at, &attr, Duration::ZERO, Duration::ZERO)),
         Err(failure) => fail(fs, op, &failure, reply),
     }
 }
@@ -56,6 +72,9 @@ impl Adapter {
                 Ok(found) => found,
                 Err(failure) => return fail(&fs, Op::Lookup, &failure, reply),
             };
+            if value.is_none() && fs.is_writable() {
+                fs.replaced.forget((parent, &name));
+            }
             let (none, lease) = (Duration::ZERO, kernel_lease(valid));
             match value {
                 // Its attributes have no lease, and `close` recognizes its descriptors faster by the node id.
@@ -81,7 +100,7 @@ impl Adapter {
                         (true, false) => none,
                     };
                     fs.record_lease(parent, &name, lease);
-                    reply.value(&entry(&fs, &attr, lease, valid));
+                    reply.value(&entry(&fs, (parent, &name), &attr, lease, valid));
                 }
                 // The kernel would learn of a new file only after its `close` has returned.
                 None if fs.is_shared() || lease.is_zero() => reply.error(libc::ENOENT),
@@ -111,7 +130,7 @@ impl Adapter {
         self.serve(Op::Other, request, async move {
             let made = fs.mkdir(request.ino, &name, access).await;
             let made = fs.unless_made(made, (request.ino, &name), request.id).await;
-            answer_made(&fs, Op::Other, made, reply);
+            answer_made(&fs, Op::Other, (request.ino, &name), made, reply);
         });
     }
 
@@ -120,7 +139,7 @@ impl Adapter {
         self.serve(Op::Other, request, async move {
             let made = fs.symlink((request.ino, &name), &target, access).await;
             let made = fs.unless_made(made, (request.ino, &name), request.id).await;
-            answer_made(&fs, Op::Other, made, reply);
+            answer_made(&fs, Op::Other, (request.ino, &name), made, reply);
         });
     }
 
@@ -145,7 +164,7 @@ impl Adapter {
         self.serve(Op::Create, request, async move {
             let made = fs.mknod((request.ino, &name), access, special).await;
             let made = fs.unless_made(made, (request.ino, &name), request.id).await;
-            answer_made(&fs, Op::Create, made, reply);
+            answer_made(&fs, Op::Create, (request.ino, &name), made, reply);
         });
     }
 
@@ -153,7 +172,7 @@ impl Adapter {
         let fs = self.fs.clone();
         self.serve(Op::Other, request, async move {
             let linked = fs.hard_link(file, (request.ino, &name), request.id).await;
-            answer_made(&fs, Op::Other, linked, reply);
+            answer_made(&fs, Op::Other, (request.ino, &name), linked, reply);
         });
     }
 
@@ -171,6 +190,9 @@ impl Adapter {
         self.serve(Op::Other, request, async move {
             let removed = fs.rmdir(request.ino, &name).await;
             let removed = request.id.unless_done(removed, Code::NotFound);
+            if removed.is_ok() {
+                fs.replaced.remove((request.ino, &name));
+            }
             answer(&fs, Op::Other, removed, reply);
         });
     }
@@ -189,6 +211,9 @@ impl Adapter {
                 let (one, other) = ((request.ino, &*name), (to.0, &*to.1));
                 let exchange = fs.begin_exchange(request.id);
                 let exchanged = fs.exchange(one, other, &exchange).await;
+                if exchanged.is_ok() {
+                    fs.replaced.exchange(one, other);
+                }
                 answer(&fs, Op::Other, exchanged, reply);
             };
             // It must not stop halfway if the program is killed.
@@ -203,6 +228,9 @@ impl Adapter {
             let renamed = fs
                 .rename(from, to, no_replace, request.id, request.thread)
                 .await;
+            if renamed.is_ok() {
+                fs.replaced.rename(from, to);
+            }
             answer(&fs, Op::Other, renamed, reply);
         });
     }

@@ -295,8 +295,7 @@ pub(crate) struct Dirent {
 }
 
 impl EntryOut {
-    /// The kernel may keep the name for `entry` and the attributes for `attributes`. Node ids are never used again, so
-    /// they need no generation.
+    /// The kernel may keep the name for `entry` and the attributes for `attributes`.
     pub(crate) fn new(nodeid: u64, attr: Stat, entry: Duration, attributes: Duration) -> EntryOut {
         EntryOut {
             nodeid,
