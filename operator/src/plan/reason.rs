@@ -27,7 +27,7 @@ macro_rules! reasons {
 
 reasons! {
     Accepted AccessDenied ApiServerFailed BackupFailed Binding CacheSettingsLimited ChangingMasters CleanupDeferred
-    ClusterNotFound Copying CopyFailed DeleteFailed DirectoryNotEmpty SourceNotUsable
+    ClusterNotFound ConflictCopies Copying CopyFailed DeleteFailed DirectoryNotEmpty SourceNotUsable
     DatasetNotFound DatasetNotReady DatasetNotServed Deleting DirtyFiles Draining EventsFailing EventsMissed FilesFailed FilesLimited FilesLost
     Forbidden FreezeBroken Freezing GatewaysDown GatewaysStarting GroupsOverlap Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
     InvalidStorageClass InvalidTimeZone InvalidWarmup LimitReached

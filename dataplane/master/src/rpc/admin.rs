@@ -197,6 +197,7 @@ impl Admin for AdminService {
         let using_former = using_former_secondary(&term, now)?;
         let spreading = spreading(&term, now);
         let lost = lost_files(&term.context, now).await?;
+        let conflicts = term.stores.through.outbox.conflicts.unresolved()?;
         let usage = rows.iter().map(|(id, mount)| {
             let renames = renames.iter().filter(|(_, rename)| rename.mount == *id);
             let listed = meta.usage(*id).unwrap_or_default();
@@ -219,6 +220,7 @@ impl Admin for AdminService {
                 moving: term.moves.status(*id),
                 uses_former_secondary: using_former.contains(id),
                 lost_files: lost.get(id).copied().unwrap_or(0),
+                conflict_copies: conflicts.iter().filter(|(mount, _)| mount == id).count() as u64,
                 is_spreading: spreading.contains(id),
                 at_file_limit: at_file_limit.contains(mount.spec.tenant()),
                 at_request_limit: self.authorizer.is_throttled(mount.spec.tenant()),

@@ -13,6 +13,9 @@ const PROBLEMS: usize = 1_000;
 /// Most problems in an answer.
 const PROBLEMS_MAX: usize = 10_000;
 
+const CONFLICT: &str =
+    "a conflict copy: two writers changed the file at the same time; merge it, then remove it";
+
 pub(super) async fn list(term: &LeaderTerm, limit: u64) -> Result<v1::ProblemsResponse> {
     let limit = match limit as usize {
         0 => PROBLEMS,
@@ -82,6 +85,13 @@ async fn unsent_changes(term: &LeaderTerm) -> Result<Vec<Problem>> {
             mount,
             key: surprise.key,
             reason: surprise.reason.to_owned(),
+        }));
+    }
+    for (mount, key) in term.stores.through.outbox.conflicts.unresolved()? {
+        problems.extend(term.mounts.path(mount).map(|mount| Problem {
+            mount,
+            key,
+            reason: CONFLICT.to_owned(),
         }));
     }
     Ok(problems)

@@ -39,6 +39,9 @@ pub fn held_content(op: &Op) -> Option<ScratchContent> {
 impl WriteThrough {
     /// Publishes a held file for a writer that is gone. `base`: the inode that it continues.
     pub async fn enter(&self, op: &Op, base: Ino) -> Result<()> {
+        if let Some((dir, name)) = target(op) {
+            self.outbox.conflicts.note(dir, name);
+        }
         let origin = Origin {
             base: base.0,
             ..Origin::default()

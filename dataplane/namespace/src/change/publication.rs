@@ -97,6 +97,7 @@ impl WriteThrough {
                 key,
                 content,
             } => {
+                self.outbox.conflicts.note(place.0, place.1);
                 let replaced = self.file(place.0, place.1)?.map(|file| file.fingerprint);
                 self.runner
                     .confirm(key, content, replaced.as_ref(), 0)

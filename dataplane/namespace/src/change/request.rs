@@ -34,6 +34,15 @@ impl WriteThrough {
             self.await_removal(&op, &origin).await?;
             return self.commit(request, Command::Op(op)).await;
         }
+        if let Op::Publish {
+            parent,
+            name,
+            replaces: None,
+            ..
+        } = &op
+        {
+            self.outbox.conflicts.note(*parent, name);
+        }
         if let (Some(mount), Op::SetAttr { ino, set }) = (self.mount_of_access(&op), &op) {
             return Box::pin(self.change_access(request, mount, *ino, *set)).await;
         }

@@ -29,6 +29,7 @@ pub struct Metrics {
     entries_changed: Counter,
     entries_removed: Counter,
     pub(crate) problem_keys: Counter,
+    pub(crate) conflict_copies: Counter,
 }
 
 impl Default for Metrics {
@@ -45,6 +46,7 @@ impl Default for Metrics {
             entries_changed: Counter::default(),
             entries_removed: Counter::default(),
             problem_keys: Counter::default(),
+            conflict_copies: Counter::default(),
         }
     }
 }
@@ -85,6 +87,8 @@ impl Metrics {
         );
         let help = "Keys found that cannot be represented as files";
         r.register("problem_keys", help, self.problem_keys.clone());
+        let help = "Files that were kept under another name, because two writers changed them at the same time";
+        r.register("conflict_copies", help, self.conflict_copies.clone());
     }
 
     pub(crate) fn listed(&self, changes: &EntryChanges, took: Duration) {

@@ -329,7 +329,13 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
                 .or_else(|| moving::trouble(dataset, usage))
                 .or_else(|| events::trouble(observed, usage))
                 .or_else(|| cache::trouble(dataset, cluster))
-                .or_else(|| Some((Reason::InvalidMount, status::stray_blank(dataset, usage)?)));
+                .or_else(|| Some((Reason::InvalidMount, status::stray_blank(dataset, usage)?)))
+                .or_else(|| {
+                    Some((
+                        Reason::ConflictCopies,
+                        status::conflict_copies(dataset, usage)?,
+                    ))
+                });
             let finding = trouble
                 .map(|(reason, message)| Finding::yes(DEGRADED, reason, message))
                 .or_else(|| {

@@ -154,6 +154,17 @@ pub fn reached_limits(dataset: &Dataset, usage: &BTreeMap<String, MountUsage>) -
     })
 }
 
+/// A message about the conflict copies in the mounts of a Dataset, if there are any.
+pub fn conflict_copies(dataset: &Dataset, usage: &BTreeMap<String, MountUsage>) -> Option<String> {
+    let root = root(&Key::of(dataset));
+    let mounts = dataset.spec.mounts.iter();
+    let usage = mounts.filter_map(|m| usage.get(&mount::path(&root, &m.path)));
+    let copies = view::sum(usage.map(|it| it.conflict_copies));
+    (copies > 0).then(|| {
+        format!("two writers changed a file at the same time, conflict copies: {copies}; list them with 'forebay fs problems', merge them, then remove them")
+    })
+}
+
 /// A message if comparisons with the stores cost more than a dollar a day.
 pub fn costly_sync(
     dataset: &Dataset,

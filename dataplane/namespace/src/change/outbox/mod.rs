@@ -8,7 +8,7 @@ mod plan;
 mod refused;
 mod sender;
 
-use super::{key_locks::Subtree, run::Runner};
+use super::{Conflicts, key_locks::Subtree, run::Runner};
 use crate::{
     error::{Error, Result},
     ports::Journal,
@@ -41,6 +41,7 @@ pub struct Outbox {
     journal: Arc<dyn Journal>,
     sync: Sync,
     runner: Arc<Runner>,
+    pub conflicts: Conflicts,
     state: Mutex<State>,
     /// A mount has got its first rows, or a call has begun to wait.
     woken: Notify,
@@ -109,6 +110,7 @@ impl Outbox {
             journal: start.journal.clone(),
             sync,
             runner,
+            conflicts: Conflicts::new(start),
             state: Mutex::new(state),
             woken: Notify::new(),
             settled: Notify::new(),

@@ -220,7 +220,13 @@ impl Outbox {
             self.remember(key, reason);
         }
         let is_answered = !matches!(step, OutboxStep::Failed(_));
+        let overtaken = surprise.map(|_| self.meta.outbox_row(key.0, &key.1));
         self.record(key, step).await?;
+        if let Some(Wanted::File { ino, .. }) = overtaken.transpose()?.flatten().map(|it| it.wanted)
+            && let Some((dir, name)) = self.meta.parent(ino)?
+        {
+            self.conflicts.note(dir, &name);
+        }
         if is_answered {
             self.state.lock().unanswered.remove(key);
         }
