@@ -64,6 +64,8 @@ pub struct Upload {
     pub replaces: Option<Fingerprint>,
     /// The bytes announced with [`LocalWorker::stream`] have not changed since.
     pub is_streamed: bool,
+    /// No earlier attempt can have stored it, so an object with the same bytes is that of another writer.
+    pub is_exclusive: bool,
     /// If known: the content differs from `replaces` only there, and in its size.
     pub edits: Option<Ranges>,
     pub access: AccessChange,

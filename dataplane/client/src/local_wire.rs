@@ -11,6 +11,7 @@ impl From<Upload> for LocalUpload {
             key: to.key,
             replaces: to.replaces.map(Into::into),
             is_streamed: to.is_streamed,
+            is_exclusive: to.is_exclusive,
             edits: to.edits.as_ref().map(to_wire),
             mode: to.access.mode.map(Into::into),
             uid: to.access.uid,
@@ -27,6 +28,7 @@ impl From<LocalUpload> for Upload {
             key: upload.key,
             replaces: upload.replaces.map(Into::into),
             is_streamed: upload.is_streamed,
+            is_exclusive: upload.is_exclusive,
             edits: upload.edits.as_ref().map(from_wire),
             access: AccessChange {
                 mode: upload.mode.map(|mode| (mode & 0o7777) as u16),

@@ -53,6 +53,7 @@ mod streaming;
 mod tables;
 mod training;
 mod trees;
+mod two_machines;
 mod unseen;
 mod world;
 mod write_back;

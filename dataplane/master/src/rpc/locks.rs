@@ -137,7 +137,7 @@ impl Call<'_> {
         let _held = match &change {
             LockChange::Claim(dir, name) => {
                 // The under store may have a name that the tree lacks.
-                self.term.namespace.lookup(*dir, name).await?;
+                self.term.namespace.sync().name_to_claim(*dir, name).await?;
                 // An operation that is creating the name in the under store has already found it unclaimed.
                 let claim = Claim::Name(*dir, name.clone());
                 Some(self.term.stores.through.hold(claim).await?)

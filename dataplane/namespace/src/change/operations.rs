@@ -46,7 +46,7 @@ impl WriteThrough {
                 parent,
                 name,
                 access,
-            } => self.create_directory(*parent, name, *access).await,
+            } => self.create_directory(*parent, name, *access, origin).await,
             Op::Link { ino, parent, name } => self.link(*ino, *parent, name).await,
             Op::Remove { parent, name } => self.remove(*parent, name, origin.seen).await,
             Op::RemoveDir { parent, name } => self.remove_directory(*parent, name).await,
@@ -82,6 +82,7 @@ impl WriteThrough {
         parent: Ino,
         name: &Name,
         access: Access,
+        origin: &Origin,
     ) -> Result<Option<Change>> {
         // First, because a claim ends when the name appears.
         self.check_unclaimed(parent, name)?;
@@ -92,9 +93,17 @@ impl WriteThrough {
         let prefix = prefix_in(&above, name);
         let mount = Self::mount(&above)?;
         check_key(&*self.mounts.store(mount)?, &prefix)?;
-        self.runner
+        let is_new = self
+            .runner
             .create_directory_as(mount, &prefix, access)
             .await?;
+        // Programs of volumes use `mkdir` as a lock. An earlier attempt may have made the directory.
+        if !is_new && origin.holder != 0 && !origin.is_repeated {
+            self.sync.compare_surprising(parent, name).await?;
+            if self.meta.lookup(parent, name)?.is_some() {
+                return Ok(None);
+            }
+        }
         Ok(Some(Change::Made))
     }
 

@@ -14,6 +14,7 @@ use super::{
     },
     tables::Tables,
 };
+use crate::change::outbox::is_ahead;
 use crate::{
     error::Result,
     pipeline::EntryChanges,
@@ -225,6 +226,20 @@ impl Sync {
         self.require_leader()?;
         let lease = self.relist_for(dir, walker).await?;
         Ok(lease.or(self.directory_now(dir)?).unwrap_or_default())
+    }
+
+    /// As [`Sync::name`] before a program creates it exclusively. Where calls wait for a store that others write to, that
+    /// is asked.
+    pub async fn name_to_claim(&self, dir: Ino, name: &Name) -> Result<()> {
+        let (call, meta) = (Call::now(), &self.context.meta);
+        self.name(dir, name).await?;
+        if meta.lookup(dir, name)?.is_none()
+            && !is_ahead(meta, self.context.dir_state(dir)?.mount)
+            && self.scope(dir, Asker::Mount)? != Scope::Nothing
+        {
+            self.revalidate(dir, name, call).await?;
+        }
+        Ok(())
     }
 
     /// Whether a program has made a directory that the store has yet to get.

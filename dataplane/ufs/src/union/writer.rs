@@ -339,7 +339,7 @@ impl StoreWriter for Union {
         self.primary_writer().create_directory(prefix).await
     }
 
-    async fn create_directory_as(&self, prefix: &[u8], access: Access) -> Result<()> {
+    async fn create_directory_as(&self, prefix: &[u8], access: Access) -> Result<bool> {
         self.primary_writer()
             .create_directory_as(prefix, access)
             .await

@@ -150,9 +150,14 @@ pub trait StoreWriter: Send + Sync {
     /// Creates a directory, which stays although it is empty. `prefix` ends in `/`. Succeeds if it exists.
     async fn create_directory(&self, prefix: &[u8]) -> Result<()>;
 
-    /// [`StoreWriter::create_directory`] with a mode and owner. A directory that exists keeps its own.
-    async fn create_directory_as(&self, prefix: &[u8], _access: Access) -> Result<()> {
-        self.create_directory(prefix).await
+    /// [`StoreWriter::create_directory`] with a mode and owner, for a program. Returns whether it is new. A directory that
+    /// exists keeps its own.
+    async fn create_directory_as(&self, prefix: &[u8], _access: Access) -> Result<bool> {
+        let marker = NewObject::new(prefix, bytes::Bytes::new(), &Precondition::Absent);
+        match self.put(marker).await {
+            Err(error) if error.code == Code::Stale => Ok(false),
+            stored => stored.map(|_| true),
+        }
     }
 
     /// Removes an empty directory. Succeeds if it does not exist.

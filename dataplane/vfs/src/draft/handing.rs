@@ -114,6 +114,7 @@ impl Turn<'_> {
                 key: record.key.clone(),
                 replaces: replaces.clone(),
                 is_streamed: false,
+                is_exclusive: false,
                 edits: None,
                 access: AccessChange::default(),
             };

@@ -401,9 +401,15 @@ impl Turn<'_> {
     /// Uploads content, and returns what the under store has then. After a conflict, `record` has another name.
     async fn upload(&self, record: &mut DraftRecord, written: Arc<File>) -> Result<Fingerprint> {
         let (mount, key, stored) = (record.mount, record.key.clone(), record.stored.clone());
-        let is_streamed = {
+        let (is_streamed, is_exclusive) = {
             let mut state = self.edit();
-            state.has(&written) && state.content.streaming.finish()
+            let is_first = state.is_claimed && !record.maybe_stored && state.unanswered.is_none();
+            // The call to the worker is repeated if that restarts, and only lock files are likely to be equal.
+            let is_empty = || written.metadata().is_ok_and(|it| it.len() == 0);
+            (
+                state.has(&written) && state.content.streaming.finish(),
+                is_first && is_empty(),
+            )
         };
         let upload = async |content: &Arc<File>, key: &Bytes, replaces: Option<Fingerprint>| {
             let edits = replaces
@@ -416,6 +422,7 @@ impl Turn<'_> {
                 access: record.access_change(replaces.is_none()),
                 replaces,
                 edits,
+                is_exclusive: is_exclusive && *key == record.key,
                 is_streamed: is_streamed && Arc::ptr_eq(content, &written),
             };
             self.context.worker()?.upload(content.clone(), to).await

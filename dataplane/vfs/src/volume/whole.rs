@@ -40,6 +40,7 @@ impl Whole {
             key: record.key.clone(),
             replaces: record.stored.clone(),
             is_streamed: false,
+            is_exclusive: false,
             edits: None,
             access: record.access_change(record.stored.is_none()),
         };

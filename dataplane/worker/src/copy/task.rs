@@ -68,6 +68,7 @@ pub(super) async fn run(
             key: task.key,
             replaces: task.replaces.map(Into::into),
             is_streamed: false,
+            is_exclusive: false,
             edits: None,
             access: AccessChange {
                 mode: task.mode.map(|mode| (mode & 0o777) as u16),

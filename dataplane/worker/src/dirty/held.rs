@@ -177,6 +177,7 @@ impl Dirty {
             key,
             replaces,
             is_streamed: false,
+            is_exclusive: false,
             edits: entry.edits.filter(|_| is_edit),
             access: record.access_change(!is_edit),
         };

@@ -164,7 +164,11 @@ impl Uploads {
         loop {
             attempts += 1;
             let conflict = match self.replace(store, content, &to).await {
-                Err(error) if error.code == Code::Stale && attempts < UPLOADS => error,
+                Err(error)
+                    if error.code == Code::Stale && attempts < UPLOADS && !to.is_exclusive =>
+                {
+                    error
+                }
                 stored => return stored,
             };
             if let Some(found) = self.find(store, content, &to.key).await? {
@@ -194,6 +198,7 @@ impl Uploads {
             key: record.key.clone(),
             replaces: record.stored.clone(),
             is_streamed: false,
+            is_exclusive: false,
             edits: None,
             access: record.access_change(record.stored.is_none()),
         };

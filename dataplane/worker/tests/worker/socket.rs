@@ -143,6 +143,7 @@ async fn a_writer_in_another_process_stores_content_and_caches_it() {
             key: "a".into(),
             replaces,
             is_streamed: false,
+            is_exclusive: false,
             edits: None,
             access: AccessChange::default(),
         };

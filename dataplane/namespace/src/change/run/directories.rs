@@ -30,7 +30,7 @@ impl Runner {
         mount: MountId,
         prefix: &[u8],
         access: Access,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let store = &*self.mounts.store(mount)?;
         Ok(writer_of(store)?
             .create_directory_as(prefix, access)

@@ -321,14 +321,14 @@ impl StoreWriter for HdfsStore {
         self.tree.create_directory(&self.target(prefix)?).await
     }
 
-    async fn create_directory_as(&self, prefix: &[u8], access: Access) -> Result<()> {
+    async fn create_directory_as(&self, prefix: &[u8], access: Access) -> Result<bool> {
         let (tree, path) = (&self.tree, &self.target(prefix)?);
         let is_new = tree.status(path).await?.is_none();
         tree.create_directory(path).await?;
         if is_new && let Some(own) = tree.status(path).await? {
             self.set_access(&own, AccessChange::of_new(access)).await?;
         }
-        Ok(())
+        Ok(is_new)
     }
 
     async fn remove_directory(&self, prefix: &[u8], _: Leftovers) -> Result<()> {

@@ -507,18 +507,19 @@ impl StoreWriter for LocalStore {
         self.change(create).await
     }
 
-    async fn create_directory_as(&self, prefix: &[u8], access: Access) -> Result<()> {
+    async fn create_directory_as(&self, prefix: &[u8], access: Access) -> Result<bool> {
         let path = self.directory(prefix)?;
         let create = move |store: &LocalStore| {
             let create = || {
                 store.root.create_dir_all(path.parent().unwrap_or(&path))?;
-                if store.root.create_dir(&path, 0o700)? {
+                let is_new = store.root.create_dir(&path, 0o700)?;
+                if is_new {
                     store.initialize(&path, None, AccessChange::of_new(access))?;
                 }
-                Ok(())
+                Ok(is_new)
             };
-            create().map_err(|error| at("create", &path, &error))?;
-            sync_directory_of(&store.root, &path)
+            let is_new = create().map_err(|error| at("create", &path, &error))?;
+            sync_directory_of(&store.root, &path).map(|()| is_new)
         };
         self.change(create).await
     }

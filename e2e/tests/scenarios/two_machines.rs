@@ -1,0 +1,55 @@
+//! Two machines that share only a store, with `write=through`.
+
+use crate::{
+    store::Store,
+    writing::{THROUGH, await_closed},
+};
+use std::{
+    fs::{self, File},
+    io::ErrorKind,
+};
+
+#[test]
+fn the_store_decides_who_has_created_a_name() {
+    for store in Store::both(THROUGH) {
+        let (_local, at) = (store.mount(), |path: &str| store.world.at(path));
+        assert_eq!(fs::read_dir(at("")).unwrap().count(), 0);
+        store.put("job", b"");
+        if store.is_directory {
+            fs::create_dir(store.path("job.d")).unwrap();
+        } else {
+            store.put("job.d/", b"");
+        }
+        let refusals = [
+            File::create_new(at("job")).err(),
+            fs::create_dir(at("job.d")).err(),
+        ];
+        let refusals = refusals.map(|it| it.map(|error| error.kind()));
+        assert_eq!(refusals, [Some(ErrorKind::AlreadyExists); 2], "{store}");
+        assert!(at("job.d").is_dir());
+    }
+}
+
+#[test]
+fn the_loser_of_a_race_for_an_empty_file_is_told_and_its_copy_is_reported() {
+    let store = Store::bucket(THROUGH);
+    let (_local, path) = (store.mount(), store.world.at("job"));
+    let file = File::create_new(&path).unwrap();
+    store.put("job", b"");
+    assert_eq!(
+        file.sync_all().unwrap_err().kind(),
+        ErrorKind::StaleNetworkFileHandle
+    );
+    drop(file);
+    await_closed(&path);
+
+    let problems = || store.world.fs_at_master(&["problems"]).output().unwrap();
+    let copy = store
+        .keys()
+        .into_iter()
+        .find(|key| key.starts_with("job.conflict-"));
+    let copy = copy.unwrap();
+    assert!(problems().contains(&copy), "{}", problems());
+    fs::remove_file(store.world.at(&copy)).unwrap();
+    assert!(!problems().contains("conflict"), "{}", problems());
+}
