@@ -4,8 +4,8 @@ use crate::{
     Access, Auth, Cache, EventsStatus, Mount, MoveStatus, Percent, Quantity, RevisionStatus,
 };
 use forebay_types::mount_option::{
-    COPIES, DIR_MODE, FILE_MODE, LIVE, LOCKS, LOCKS_CLUSTER, READERS, READERS_SNAPSHOT, WRITE,
-    WRITE_BACK, WRITE_THROUGH,
+    COPIES, DIR_MODE, FILE_MODE, LIVE, LOCKS, LOCKS_CLUSTER, LOCKS_LOCAL, READERS,
+    READERS_SNAPSHOT, WRITE, WRITE_BACK, WRITE_THROUGH,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
@@ -104,8 +104,8 @@ use serde::{Deserialize, Serialize};
     .message("isolated cannot be used with pvc://, because every worker mounts the claim"))]
 #[x_kube(validation = Rule::new("!has(self.mounts) || self.mounts.all(m, m.uri != 'scratch:') || has(self.write) && has(self.write.quota)")
     .message("a scratch mount needs a quota: set write, such as {mode: through, quota: 100Gi}"))]
-#[x_kube(validation = Rule::new("!has(self.mounts) || self.mounts.all(m, m.uri != 'scratch:') || !(has(self.isolated) && self.isolated || has(self.provision) || has(self.write) && has(self.write.locks) && self.write.locks == 'cluster')")
-    .message("a scratch mount cannot be used with isolated, provision or write.locks: cluster: give it another Dataset"))]
+#[x_kube(validation = Rule::new("!has(self.mounts) || self.mounts.all(m, m.uri != 'scratch:') || !(has(self.isolated) && self.isolated || has(self.provision))")
+    .message("a scratch mount cannot be used with isolated or provision: give it another Dataset"))]
 pub struct DatasetSpec {
     /// CacheCluster that caches the Dataset. Cannot be changed. Defaults to the one with the name
     /// `default` in the namespace of the Dataset.
@@ -136,7 +136,6 @@ pub struct DatasetSpec {
     /// Lets pods change files, whatever user they run as, unless the options of a mount say otherwise. Defaults to a
     /// read-only Dataset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[x_kube(validation = Rule::new("!(has(self.readers) && self.readers == 'snapshot' && has(self.locks) && self.locks == 'cluster')").message("readers: snapshot cannot be used with locks: cluster, because a lock must show the latest version"))]
     pub write: Option<Write>,
     /// Quota, replicas, media and rules for the cached files. Defaults to none, which suits training and model serving.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -161,8 +160,7 @@ pub struct Write {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 3))]
     pub copies: Option<u32>,
-    /// Where `flock` and `fcntl` locks count. `local`: on their node. `cluster`: on all nodes, which needs an under store
-    /// that enforces conditional uploads. Defaults to `local`.
+    /// Where `flock` and `fcntl` locks count. `local`: on their node. `cluster`: on all nodes. Defaults to `cluster`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub locks: Option<LockScope>,
     /// What a reader sees of later writes on its node. `current`: all of them. `snapshot`: it may keep its version, and
@@ -229,9 +227,10 @@ impl Write {
         let copies = self
             .copies
             .map(|copies| (COPIES.to_owned(), copies.to_string()));
-        // The default is left out, because the option needs a higher feature level.
-        let locks = (self.locks == Some(LockScope::Cluster))
-            .then(|| (LOCKS.to_owned(), LOCKS_CLUSTER.to_owned()));
+        let locks = self.locks.map(|scope| match scope {
+            LockScope::Local => (LOCKS.to_owned(), LOCKS_LOCAL.to_owned()),
+            LockScope::Cluster => (LOCKS.to_owned(), LOCKS_CLUSTER.to_owned()),
+        });
         let readers = (self.readers == Some(Readers::Snapshot))
             .then(|| (READERS.to_owned(), READERS_SNAPSHOT.to_owned()));
         let live = (!self.live.is_empty()).then(|| (LIVE.to_owned(), self.live.join(";")));

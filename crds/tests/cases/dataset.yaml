@@ -132,7 +132,7 @@ spec: {isolated: true}
 refused: "spec: write.mode must be through in an isolated Dataset, whose files stay on their nodes"
 spec: {isolated: true, write: {mode: back}}
 ---
-refused: "spec.write: readers: snapshot cannot be used with locks: cluster, because a lock must show the latest version"
+accepted: locks count on all nodes with snapshot readers, too
 spec: {write: {mode: through, locks: cluster, readers: snapshot}}
 ---
 refused: "spec.mounts[0].options.roleArn: must be the name of a cloud resource"
@@ -338,8 +338,8 @@ spec: {mounts: [{uri: "scratch:"}], write: {mode: through, quota: 1Gi}}
 refused: "spec: a scratch mount needs a quota: set write, such as {mode: through, quota: 100Gi}"
 spec: {mounts: [{uri: "scratch:"}], write: {mode: through}}
 ---
-refused: "spec: a scratch mount cannot be used with isolated, provision or write.locks: cluster: give it another Dataset"
-spec: {mounts: [{uri: "scratch:"}], write: {mode: through, quota: 1Gi, locks: cluster}}
+refused: "spec: a scratch mount cannot be used with isolated or provision: give it another Dataset"
+spec: {mounts: [{uri: "scratch:"}], write: {mode: through, quota: 1Gi}, isolated: true}
 ---
 refused: "spec.mounts[0]: a scratch mount has no store: give it only uri and path"
 spec: {mounts: [{uri: "scratch:", options: {region: a}}], write: {mode: through, quota: 1Gi}}

@@ -45,7 +45,7 @@ pub use local::{
     Changes, Ensured, Hold, Homes, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker,
     Opened, Reservation, StreamEvent, Upload, is_in_memory,
 };
-pub use locks::{Held, LockSession, has_cluster_locks, sharing};
+pub use locks::{Held, LockSession, sharing};
 pub use master::Master;
 pub use read::{Hinted, HomeReader, Kept, ReadAhead, RemoteReader};
 pub use session::Session;

@@ -42,12 +42,6 @@ struct Shared {
     has_rows: Notify,
 }
 
-/// Whether the mount of a directory has `locks=cluster`; with `or_below`, or one below it. False with masters that do not
-/// know the option.
-pub async fn has_cluster_locks(master: &Master, dir: Ino, or_below: bool) -> Result<bool> {
-    Ok(sharing(master, dir, or_below).await?.enabled)
-}
-
 /// How programs share the files of a directory: by which locks, and whether readers have snapshots.
 pub async fn sharing(
     master: &Master,
@@ -99,6 +93,28 @@ impl LockSession {
             locks: self.decoded(what, locks.collect())?,
             claims: self.decoded(what, claims.collect())?,
         })
+    }
+
+    /// Makes the session [valid](LockSession::is_valid).
+    pub async fn renew(&self) -> Result<()> {
+        let action = Action::Renew(v1::RenewLocks::default());
+        self.shared.call("renew locks", action).await.map(drop)
+    }
+
+    /// Whether the session may take [locks of its node](Lock::of_node), by the last answer.
+    pub fn hands_over(&self) -> bool {
+        self.shared.lease.lock().hands_over
+    }
+
+    /// Those of them that other nodes have asked for. Returns none after a few seconds.
+    pub async fn await_asked(&self) -> Result<Vec<Lock>> {
+        let (what, master) = ("wait for requests for locks", &self.shared.master);
+        let ask = || {
+            let (mut locks, session) = (master.locks(), self.shared.id);
+            async move { locks.await_asked(v1::AwaitAskedRequest { session }).await }
+        };
+        let locks = master.retrying(what, ask).await?.into_inner().locks;
+        self.decoded(what, locks.into_iter().map(Lock::try_from).collect())
     }
 
     /// Reserves a name until a file is published under it. `AlreadyExists`: the tree has the name, or another
@@ -226,6 +242,7 @@ struct Lease {
     rows: u64,
     index: u64,
     timeout: Duration,
+    hands_over: bool,
 }
 
 impl Lease {
@@ -244,6 +261,7 @@ impl Lease {
             (self.incarnation, self.rows) = (answer.incarnation, answer.rows);
             (self.index, self.received) = (answer.index, now);
             self.timeout = Duration::from_millis(answer.timeout_ms);
+            self.hands_over = answer.hands_over;
         }
         self.valid_until = self.valid_until.max(sent + self.timeout * 2 / 3);
         true

@@ -41,7 +41,11 @@ use anyhow::Context;
 use forebay_config::MasterConfig;
 use forebay_consensus::{Options, Raft, Transport};
 use forebay_kv_rocksdb::RocksKv;
-use forebay_namespace::mounts::{self, Unreachable};
+use forebay_meta::{Command, HolderState, LockCommand};
+use forebay_namespace::{
+    mounts::{self, Unreachable},
+    ports::Journal as _,
+};
 use forebay_proto::access::may_call;
 use forebay_rpc::{Dialer, Server};
 use forebay_service::{Shutdown, data_dir::DataDir};
@@ -291,6 +295,22 @@ impl Master {
         {
             term.configured.cancelled().await;
         }
+    }
+
+    /// Ends all locks and claims. For a process whose clients cannot have outlived its last run.
+    pub async fn end_locks(&self) -> anyhow::Result<()> {
+        let leadership = self
+            .leadership
+            .upgrade()
+            .context("the master has stopped")?;
+        let table = leadership.term().await?.namespace.meta().locks().table;
+        for (_, holder) in table.holders() {
+            if let HolderState::Live(session) = holder.state {
+                let close = Command::Lock(LockCommand::Close { session });
+                self.proposer.propose(close).await?;
+            }
+        }
+        Ok(())
     }
 
     /// The address of the gRPC server, with the actual port.

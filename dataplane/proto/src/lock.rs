@@ -51,6 +51,7 @@ impl From<Conflict> for v1::LockConflict {
             last: conflict.range.last(),
             pid: conflict.pid,
             is_local: conflict.is_local,
+            is_yielding: conflict.is_yielding,
         }
     }
 }
@@ -63,6 +64,7 @@ impl TryFrom<v1::LockConflict> for Conflict {
             range: range(conflict.first, conflict.last)?,
             pid: conflict.pid,
             is_local: conflict.is_local,
+            is_yielding: conflict.is_yielding,
         })
     }
 }

@@ -24,6 +24,7 @@ impl Level {
     /// From here on, the tree has the modes and owners that directories and HDFS report.
     pub const STORED_ACCESS: Level = Level(4);
     /// From here on, mounts with `write=back` change the tree first, and the outbox has what their stores lack.
+    /// Locks count on all nodes by default.
     pub const OUTBOX: Level = Level(5);
     /// The highest level that this version knows.
     pub const HIGHEST: Level = Level::OUTBOX;

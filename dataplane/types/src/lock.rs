@@ -106,6 +106,36 @@ pub struct Lock {
 }
 
 impl Lock {
+    /// The owner of a lock with which a node covers those of its programs.
+    const NODE: u64 = u64::MAX;
+
+    /// Such a lock. The node gives it up when another one asks.
+    pub fn of_node(file: LockedFile, family: LockFamily, kind: LockKind) -> Lock {
+        Lock {
+            owner: Lock::NODE,
+            family,
+            file,
+            range: LockRange::WHOLE,
+            kind,
+            pid: 0,
+        }
+    }
+
+    pub fn is_of_node(&self) -> bool {
+        self.owner == Lock::NODE
+    }
+
+    /// What a request learns of a lock that prevents it.
+    pub fn as_conflict(&self, is_local: bool) -> Conflict {
+        Conflict {
+            kind: self.kind,
+            range: self.range,
+            pid: self.pid,
+            is_local,
+            is_yielding: false,
+        }
+    }
+
     /// Whether two different owners cannot hold both.
     pub fn excludes(&self, other: &Lock) -> bool {
         use LockKind::{Exclusive, Shared};
@@ -127,6 +157,8 @@ pub struct Conflict {
     pub pid: u32,
     /// Whether another owner in the caller's own session holds it.
     pub is_local: bool,
+    /// It is about to end: its node is asked to give it up, or is silent.
+    pub is_yielding: bool,
 }
 
 /// The locks of one session.
@@ -140,7 +172,8 @@ impl LockSet {
         wanted: &'a Lock,
         is_local: bool,
     ) -> impl Iterator<Item = &'a Lock> {
-        let is_own = move |held: &Lock| is_local && held.owner == wanted.owner;
+        let is_own =
+            move |held: &Lock| is_local && (held.owner == wanted.owner || held.is_of_node());
         let held = self.0.iter();
         held.filter(move |held| held.excludes(wanted) && !is_own(held))
     }

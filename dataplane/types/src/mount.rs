@@ -1,7 +1,7 @@
 //! The mount table's vocabulary.
 
 use crate::{
-    Access, Attr, FileKind, Quotas, Sealed, SealedId, Side, duration,
+    Access, Attr, FileKind, Level, Quotas, Sealed, SealedId, Side, duration,
     mount_option::{
         CACHE_PREFIX, COMMIT, COPIES, DIR_MODE, FILE_MODE, FROZEN, GID, ISOLATED, LINKS,
         LINKS_COPY, LISTING, LIVE, LOCKS, LOCKS_CLUSTER, MARKERS, QUOTA, READERS, READERS_SNAPSHOT,
@@ -149,10 +149,11 @@ impl<C: PartialEq> MountSpec<C> {
         text.and_then(|text| text.parse().ok()).unwrap_or(2)
     }
 
-    /// Whether `flock` and `fcntl` locks exclude programs on other nodes.
-    pub fn has_cluster_locks(&self) -> bool {
+    /// Whether `flock` and `fcntl` locks exclude programs on other nodes. That is the default once all masters know it.
+    pub fn has_cluster_locks(&self, level: Level) -> bool {
         let scope = self.options.get(LOCKS);
-        self.is_writable() && scope.is_some_and(|scope| scope == LOCKS_CLUSTER)
+        (self.is_writable() || self.is_scratch())
+            && scope.map_or(level >= Level::OUTBOX, |scope| scope == LOCKS_CLUSTER)
     }
 
     /// The tenant whose limits apply.

@@ -40,5 +40,6 @@ pub use namespace::{Barrier, Invalidation, Leased, Listed, Listing, Namespace, R
 pub use served::Served;
 pub use vfs::{NodeWorker, Vfs};
 pub use volume::{
-    Entry, LockRequest, Locked, NewFile, Reader, Space, Start, Target, Volume, Writer,
+    Entry, LockRequest, Lockable, Locked, NewFile, Outdated, Reader, Space, Start, Target, Volume,
+    Writer,
 };

@@ -127,7 +127,7 @@ impl<'a> Counter<'a> {
     fn create(trial: &'a Trial, cluster: &'a ThrowAway, mode: &str) -> anyhow::Result<Self> {
         let claim = format!("locks-{mode}");
         trial.data(&claim, 1 << 10, 0)?;
-        let write = format!("{{mode: {mode}, locks: cluster}}");
+        let write = format!("{{mode: {mode}}}");
         trial.dataset_with_write(&claim, "locks", &claim, &write)?;
         Ok(Counter {
             trial,

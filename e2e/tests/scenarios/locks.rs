@@ -64,6 +64,19 @@ fn a_lock_holds_for_all_versions_of_a_file() {
 }
 
 #[test]
+fn the_locks_of_a_killed_mount_end_with_it() {
+    let store = Store::bucket(THROUGH);
+    store.put("data", b"");
+    let (mut local, path) = (store.mount(), store.world.at("data"));
+    let file = File::open(&path).unwrap();
+    file.lock().unwrap();
+    local.process.kill();
+    drop((file, local));
+    let _local = store.mount();
+    assert!(!is_locked(&File::open(&path).unwrap()));
+}
+
+#[test]
 fn a_timer_ends_the_wait_for_a_lock() {
     let store = Store::scratch();
     let (_local, path) = (store.mount(), store.world.at("lock"));

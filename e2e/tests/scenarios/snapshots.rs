@@ -1,6 +1,6 @@
 //! With `readers=snapshot`, a reader in a writable mount keeps the version that it has opened.
 
-use crate::{node::program::Program, store::Store, world::World};
+use crate::{node::program::Program, store::Store};
 
 #[test]
 fn a_reader_keeps_its_version_and_the_next_one_gets_the_latest() {
@@ -18,29 +18,4 @@ fn a_reader_keeps_its_version_and_the_next_one_gets_the_latest() {
         store.assert_has("f", "three");
         program.end();
     }
-}
-
-#[test]
-fn cluster_locks_exclude_snapshots() {
-    let world = World::new();
-    let _local = world.local("64MiB", &[]);
-    let uri = format!("file://{}", world.dir.path().join("other").display());
-    std::fs::create_dir(world.dir.path().join("other")).unwrap();
-    let refused = world
-        .fs_at_master(&[
-            "mount",
-            "/other",
-            &uri,
-            "--option=write=through",
-            "--option=locks=cluster",
-            "--option=readers=snapshot",
-        ])
-        .output()
-        .unwrap_err();
-    assert!(
-        refused
-            .to_string()
-            .contains("cannot be used with locks=cluster"),
-        "{refused}"
-    );
 }

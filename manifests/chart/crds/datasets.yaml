@@ -1338,9 +1338,6 @@ spec:
                 required:
                 - mode
                 type: object
-                x-kubernetes-validations:
-                - message: "readers: snapshot cannot be used with locks: cluster, because a lock must show the latest version"
-                  rule: "!(has(self.readers) && self.readers == 'snapshot' && has(self.locks) && self.locks == 'cluster')"
             required:
             - mounts
             type: object
@@ -1363,8 +1360,8 @@ spec:
               rule: "!has(self.isolated) || !self.isolated || !has(self.mounts) || self.mounts.all(m, !m.uri.startsWith('pvc://') && !(has(m.secondary) && m.secondary.uri.startsWith('pvc://')))"
             - message: "a scratch mount needs a quota: set write, such as {mode: through, quota: 100Gi}"
               rule: "!has(self.mounts) || self.mounts.all(m, m.uri != 'scratch:') || has(self.write) && has(self.write.quota)"
-            - message: "a scratch mount cannot be used with isolated, provision or write.locks: cluster: give it another Dataset"
-              rule: "!has(self.mounts) || self.mounts.all(m, m.uri != 'scratch:') || !(has(self.isolated) && self.isolated || has(self.provision) || has(self.write) && has(self.write.locks) && self.write.locks == 'cluster')"
+            - message: "a scratch mount cannot be used with isolated or provision: give it another Dataset"
+              rule: "!has(self.mounts) || self.mounts.all(m, m.uri != 'scratch:') || !(has(self.isolated) && self.isolated || has(self.provision))"
           status:
             default:
               observedGeneration: -1

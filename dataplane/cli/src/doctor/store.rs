@@ -66,7 +66,7 @@ fn meaning(feature: Feature) -> Meaning {
             "the store enforces them",
             (
                 Warning,
-                "Forebay compares versions before each change, so one of two simultaneous changes may be lost, and it refuses locks=cluster",
+                "Forebay compares versions before each change, so one of two simultaneous changes may be lost",
             ),
             "",
         ),

@@ -125,6 +125,7 @@ async fn serve(
         let leader = forebay_client::Master::new(dialer, master.address());
         webhook.serve(leader, shutdown).await?;
     }
+    master.end_locks().await?;
     let mut unmounted = signal(umount::SIGNAL)?;
     let starting = start(plan, sockets, master, dialer, &mut registry, shutdown);
     let (worker, host, gateway) = tokio::select! {

@@ -557,4 +557,11 @@ impl Locks for FakeMaster {
     async fn call(&self, _: Request<v1::LockRequest>) -> Answer<v1::LockResponse> {
         Err(Status::unimplemented("the fake has no locks"))
     }
+
+    async fn await_asked(
+        &self,
+        _: Request<v1::AwaitAskedRequest>,
+    ) -> Answer<v1::AwaitAskedResponse> {
+        Err(Status::unimplemented("the fake has no locks"))
+    }
 }

@@ -1,5 +1,5 @@
 //! Drafts, as a successor of this process finds them: the keeper holds the content of each, and a memory file has the rest.
-//! That also has the locks of `flock`, and the exchanges that are under way.
+//! That also has the locks of programs, and the exchanges that are under way.
 
 use crate::{
     keeper::{CONTENT_PREFIX, KeeperClient, memory_file},
@@ -7,12 +7,14 @@ use crate::{
 };
 use forebay_client::DraftRecord;
 use forebay_proto::v1::{DraftRow, ExchangeRow, FlockRow};
-use forebay_types::{ContentId, Ino};
+use forebay_types::{
+    ContentId, Ino, Lock, LockFamily, LockKind, LockRange, LockSet, LockedFile, Name,
+};
 use forebay_vfs::{DirtySnapshot, Snapshot};
 use parking_lot::Mutex;
 use prost::Message;
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeMap, HashMap, HashSet},
     fs::File,
     io,
     sync::Arc,
@@ -38,7 +40,6 @@ pub(super) struct Counts {
 pub(super) struct Noted {
     pub(super) snapshot: Snapshot,
     pub(super) counts: Counts,
-    pub(super) is_locked: bool,
 }
 
 /// A draft of a predecessor.
@@ -62,8 +63,8 @@ struct Rows {
     written: HashMap<Ino, (u64, Vec<u8>)>,
     /// The contents that the keeper holds.
     held: HashMap<(Ino, Role), Arc<File>>,
+    locks: BTreeMap<Lock, u64>,
     /// What a predecessor has left, each with its place, until it is taken.
-    flocks: Vec<(u64, FlockRow)>,
     exchanges: Vec<(u64, ExchangeRow)>,
 }
 
@@ -131,7 +132,7 @@ impl DraftLog {
                 slots,
                 written: HashMap::new(),
                 held: HashMap::new(),
-                flocks: Vec::new(),
+                locks: BTreeMap::new(),
                 exchanges: Vec::new(),
             }),
             sending: tokio::sync::Mutex::default(),
@@ -175,7 +176,8 @@ impl DraftLog {
         let row = DraftRow::decode_length_delimited(bytes)?;
         if row.flock.is_some() || row.exchange.is_some() {
             let mut rows = self.rows.lock();
-            rows.flocks.extend(row.flock.map(|lock| (at, lock)));
+            rows.locks
+                .extend(row.flock.and_then(lock_of).map(|lock| (lock, at)));
             rows.exchanges
                 .extend(row.exchange.map(|exchange| (at, exchange)));
             return Ok(None);
@@ -212,18 +214,26 @@ impl DraftLog {
         (Row { log: self, at }, begun)
     }
 
-    /// The locks of a predecessor, each with its place.
-    pub(super) fn take_flocks(&self) -> Vec<(u64, FlockRow)> {
-        std::mem::take(&mut self.rows.lock().flocks)
+    pub(super) fn locks(&self) -> Vec<Lock> {
+        self.rows.lock().locks.keys().cloned().collect()
     }
 
-    /// Writes down a lock, in the place `at` or a new one; returns the place.
-    pub(super) fn put_flock(&self, at: Option<u64>, lock: FlockRow) -> u64 {
-        let row = DraftRow {
-            flock: Some(lock),
-            ..DraftRow::default()
-        };
-        self.put(at, &row)
+    /// Writes down the locks of a file. The new ones come first, so that a successor never has too few.
+    pub(super) fn replace_locks(&self, before: &LockSet, after: &LockSet) {
+        for lock in after.0.difference(&before.0) {
+            let row = DraftRow {
+                flock: Some(row_of(lock)),
+                ..DraftRow::default()
+            };
+            let at = self.put(None, &row);
+            self.rows.lock().locks.insert(lock.clone(), at);
+        }
+        for lock in before.0.difference(&after.0) {
+            let rows = &mut *self.rows.lock();
+            if let Some(at) = rows.locks.remove(lock) {
+                rows.slots.clear(at);
+            }
+        }
     }
 
     fn put(&self, at: Option<u64>, row: &DraftRow) -> u64 {
@@ -233,7 +243,7 @@ impl DraftLog {
             .put(at, &row.encode_length_delimited_to_vec())
     }
 
-    pub(super) fn clear(&self, at: u64) {
+    fn clear(&self, at: u64) {
         self.rows.lock().slots.clear(at);
     }
 
@@ -318,6 +328,44 @@ impl Rows {
     }
 }
 
+fn row_of(lock: &Lock) -> FlockRow {
+    FlockRow {
+        file: lock.file.serial.0,
+        owner: lock.owner,
+        exclusive: lock.kind == LockKind::Exclusive,
+        is_posix: lock.family == LockFamily::Posix,
+        first: lock.range.first(),
+        last: Some(lock.range.last()),
+        pid: lock.pid,
+        dir: lock.file.dir.0,
+        name: Some(lock.file.name.clone().into_bytes()),
+    }
+}
+
+fn lock_of(row: FlockRow) -> Option<Lock> {
+    let name = row.name.unwrap_or_else(|| row.file.to_string().into());
+    Some(Lock {
+        owner: row.owner,
+        family: if row.is_posix {
+            LockFamily::Posix
+        } else {
+            LockFamily::Flock
+        },
+        file: LockedFile {
+            dir: Ino(row.dir),
+            name: Name::new(name).ok()?,
+            serial: Ino(row.file),
+        },
+        range: LockRange::new(row.first, row.last.unwrap_or(u64::MAX))?,
+        kind: if row.exclusive {
+            LockKind::Exclusive
+        } else {
+            LockKind::Shared
+        },
+        pid: row.pid,
+    })
+}
+
 fn encode(node: Ino, noted: Noted) -> DraftRow {
     let (snapshot, counts) = (noted.snapshot, noted.counts);
     let record = snapshot.record;
@@ -339,7 +387,6 @@ fn encode(node: Ino, noted: Noted) -> DraftRow {
         unchanged: !snapshot.is_changed,
         claimed: snapshot.is_claimed,
         superseded: snapshot.is_superseded,
-        locked: noted.is_locked,
         ..record.into()
     }
 }
@@ -371,9 +418,5 @@ fn decode(row: &DraftRow, content: Option<Arc<File>>, earlier: Option<Arc<File>>
         is_claimed: row.claimed,
         is_superseded: row.superseded,
     };
-    Some(Noted {
-        snapshot,
-        counts,
-        is_locked: row.locked,
-    })
+    Some(Noted { snapshot, counts })
 }

@@ -4,10 +4,10 @@ use super::{
     directory::Directories,
     draft_log::{DraftLog, Left},
     failure::{Result, name_of, stale},
-    flocks::Flocks,
     granted_names::{GrantedNames, NameLog},
     leased_names::{self, LeasedNames},
     links,
+    locks::Locker,
     mount_root::{Location, MountRoot},
     nodes::{Nodes, Settings},
     open_drafts::{OpenDrafts, id},
@@ -33,7 +33,7 @@ use futures::FutureExt as _;
 use parking_lot::{Mutex, RwLock};
 use quick_cache::sync::Cache;
 use std::{
-    collections::HashMap,
+    collections::HashSet,
     fs::File,
     sync::Arc,
     time::{Duration, Instant},
@@ -68,9 +68,7 @@ pub(super) struct Writing {
     pub(super) session: LockSession,
     pub(super) has_cluster_locks: bool,
     has_snapshots: bool,
-    pub(super) flocks: Flocks,
-    /// With cluster locks: by file handle, the owners that have taken a lock of `fcntl` through it.
-    pub(super) lock_owners: Mutex<HashMap<u64, Vec<u64>>>,
+    pub(super) lockers: Mutex<HashSet<Locker>>,
     /// By node, the name and the serial number with which the kernel has looked it up last.
     pub(super) lookups: Cache<Ino, (Place, Ino)>,
     /// Exclusive while a name is taken from its file, and shared while that is opened for writing. Otherwise the new draft
@@ -78,7 +76,7 @@ pub(super) struct Writing {
     pub(super) naming: Locks<Place>,
     pub(super) served: Served,
     leased: Mutex<LeasedNames>,
-    serials: Serials,
+    pub(super) serials: Serials,
 }
 
 /// What a writable mount starts with.
@@ -148,32 +146,33 @@ impl<B: Backing> Fs<B> {
         };
         let session = LockSession::new(self.namespace().master().clone(), settings.session);
         let (log, left) = with.log.unzip();
-        let (flocks, left) = (Flocks::new(log.as_ref()), left.unwrap_or_default());
+        let granted = log.as_ref().map(DraftLog::locks).unwrap_or_default();
         let drafts = OpenDrafts::new(
             (self.vfs.clone(), Some(session.clone()), settings.session),
             (Nodes::open(with.nodes)?, log),
             self.reading.clone(),
             self.metrics.pending.clone(),
         );
-        let locked = left.iter().filter(|left| left.noted.is_locked);
-        let locked: Vec<_> = locked.map(|left| id(left.node)).collect();
-        for left in left {
+        let serials = Serials::default();
+        for lock in granted.iter().filter(|_| settings.has_cluster_locks) {
+            serials.keep(lock.file.serial, lock.file.serial);
+        }
+        for left in left.unwrap_or_default() {
             drafts.resume(left)?;
         }
         if left_settings.is_some() {
-            drafts.volume.resume_locks(&locked).await?;
+            drafts.volume.resume_locks(granted).await?;
         }
         let writing = Writing {
             session,
             has_cluster_locks: settings.has_cluster_locks,
             has_snapshots: settings.has_snapshots,
-            flocks,
-            lock_owners: Mutex::default(),
+            lockers: Mutex::default(),
             lookups: Cache::new(LOOKUPS),
             naming: Locks::default(),
             served: Served::default(),
             leased: Mutex::new(LeasedNames::new(Instant::now(), with.is_inherited)),
-            serials: Serials::default(),
+            serials,
         };
         Ok(Fs {
             writing: Some(writing),
@@ -182,7 +181,7 @@ impl<B: Backing> Fs<B> {
         })
     }
 
-    /// Whether the mounts at the root and below have `locks=cluster`, and `readers=snapshot`. A missing root is reported later.
+    /// Whether the mounts at the root and below have locks that count on all nodes, and `readers=snapshot`. A missing root is reported later.
     async fn sharing(&self) -> Result<[bool; 2]> {
         let Some(dir) = self.nearest_directory().await? else {
             return Ok([false; 2]);
@@ -246,7 +245,7 @@ impl<B: Backing> Fs<B> {
         self.writing.is_some()
     }
 
-    /// Whether all locks are taken at the masters.
+    /// Whether locks count on all nodes.
     pub(crate) fn has_cluster_locks(&self) -> bool {
         self.writing.as_ref().is_some_and(|it| it.has_cluster_locks)
     }
@@ -430,8 +429,7 @@ impl<B: Backing> Fs<B> {
         node: Ino,
         valid: Duration,
     ) -> Duration {
-        let may_lease = !self.has_cluster_locks();
-        let Some(writing) = self.writing.as_ref().filter(|_| may_lease) else {
+        let Some(writing) = &self.writing else {
             return Duration::ZERO;
         };
         let lease = (writing.leased.lock()).grant((parent, name), valid, Instant::now());
@@ -539,8 +537,10 @@ impl<B: Backing> Fs<B> {
         let Some(writing) = self.writing.as_ref().filter(|_| has_serial) else {
             return (attr.ino, true);
         };
-        // A lock moves a node on to the latest version.
-        if attr.kind != FileKind::File || attr.serial == attr.ino || writing.has_cluster_locks {
+        if let Some(kept) = writing.serials.kept(attr.serial) {
+            return (kept, true);
+        }
+        if attr.kind != FileKind::File || attr.serial == attr.ino {
             return (attr.serial, true);
         }
         let size_read = |old| match self.drafts.reader(old) {

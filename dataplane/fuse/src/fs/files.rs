@@ -9,7 +9,7 @@ use super::{
 use crate::inodes::{Backing, Inode, is_mutable, master_ino};
 use forebay_client::DraftRecord;
 use forebay_types::{Attr, Code, Ino, PAGE_SIZE};
-use forebay_vfs::{Data, Durability, NewFile, Start, Writer};
+use forebay_vfs::{Data, Durability, NewFile, Observer as _, Start, Writer};
 use futures::future::OptionFuture;
 use rustix::fs::{FallocateFlags, OFlags};
 use std::{
@@ -23,9 +23,6 @@ use tokio::time::sleep;
 
 /// How often the table of nodes is checked for those that the kernel has forgotten.
 const SWEEP: Duration = Duration::from_secs(30);
-/// How long a program waits for a file that another node is creating: longer than the claim of a lost node lasts.
-const CLAIMED: Duration = Duration::from_secs(40);
-const CLAIM_POLL: Duration = Duration::from_millis(20);
 
 /// Who opens a file, and how.
 #[derive(Clone, Copy, Debug)]
@@ -167,7 +164,7 @@ impl<B: Backing> Fs<B> {
         let is_wanted = flags.contains(OFlags::APPEND)
             || (flags & OFlags::ACCMODE == OFlags::RDWR
                 && (self.getattr(node).await).is_ok_and(|attr| attr.value.size <= PAGE_SIZE));
-        if is_wanted && !self.has_cluster_locks() {
+        if is_wanted && !self.is_used_with_locks(node) {
             Start::Fetched
         } else {
             Start::Unfetched
@@ -198,9 +195,7 @@ impl<B: Backing> Fs<B> {
         };
         let node = self.drafts.nodes.allocate();
         let racing = name.filter(|_| !new.is_exclusive);
-        let created = if self.has_cluster_locks() && name.is_some() {
-            self.create_for_all(node, new).await
-        } else if racing.is_some_and(|name| self.is_second_open(access.thread, name)) {
+        let created = if racing.is_some_and(|name| self.is_second_open(access.thread, name)) {
             Ok(self.volume().create_anyway(id(node), new).await?)
         } else {
             self.volume()
@@ -222,34 +217,6 @@ impl<B: Backing> Fs<B> {
         Ok(self.getattr(node).await?.value)
     }
 
-    /// Publishes a new file at once, so that all nodes lock the same one.
-    async fn create_for_all(&self, node: Ino, new: NewFile) -> Result<Writer> {
-        let deadline = Instant::now() + CLAIMED;
-        let exclusive = NewFile {
-            is_exclusive: true,
-            ..new.clone()
-        };
-        loop {
-            let taken = match self.volume().create(id(node), exclusive.clone()).await {
-                Ok(writer) => {
-                    writer.commit().await?;
-                    return Ok(writer);
-                }
-                Err(error) if error.code == Code::AlreadyExists && !new.is_exclusive => error,
-                Err(error) => return Err(error.into()),
-            };
-            self.namespace().catch_up().await?;
-            if let Some(name) = &new.name
-                && self.volume().lookup(new.dir, name).await?.value.is_none()
-                && Instant::now() < deadline
-            {
-                sleep(CLAIM_POLL).await;
-                continue;
-            }
-            return Err(taken.into());
-        }
-    }
-
     /// Reads from an open file; cut at the end of the file.
     pub async fn read(&self, node: Ino, range: Range<u64>) -> Result<Data> {
         let Some(draft) = is_mutable(node).then(|| self.drafts.reader(node)).flatten() else {
@@ -269,7 +236,7 @@ impl<B: Backing> Fs<B> {
                 match draft.read(range.clone()).await {
                     // SQLite reads the header of a database before it takes a lock.
                     Err(error) if error.code == Code::Stale && range.start == 0 => {
-                        let may_move_on = self.has_cluster_locks() && attempts < ATTEMPTS;
+                        let may_move_on = self.is_used_with_locks(node) && attempts < ATTEMPTS;
                         if !may_move_on || !self.volume().revalidate_draft(id(node)).await? {
                             return Err(error);
                         }
@@ -284,6 +251,11 @@ impl<B: Backing> Fs<B> {
 
     pub(crate) fn writer(&self, node: Ino) -> Result<Arc<Writer>> {
         self.drafts.writer(node).ok_or_else(|| lost(node))
+    }
+
+    /// Where a write with `O_APPEND` belongs. A lock may have moved the file on to a version whose size the kernel lacks.
+    pub(crate) fn end_for_append(&self, node: Ino, writer: &Writer) -> Option<u64> {
+        self.is_used_with_locks(node).then(|| writer.size())?
     }
 
     /// Allocates or zeroes a range of an open file.

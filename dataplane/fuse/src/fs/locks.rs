@@ -1,24 +1,24 @@
-//! Requests for locks. With cluster locks, the volume takes all of them. Otherwise the kernel keeps those of `fcntl`, and
-//! [`Flocks`](super::flocks::Flocks) those of `flock`.
+//! Requests for locks. In a mount with local locks, the kernel keeps those of `fcntl` by itself.
 
 use super::{
     failure::{Failure, Result},
-    file_system::Fs,
-    flocks::{GRACE, taken},
+    file_system::{Fs, Writing},
     open_drafts::id,
 };
-use crate::inodes::Backing;
+use crate::inodes::{Backing, is_mutable};
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use forebay_client::call::backoff;
-use forebay_types::{Code, Conflict, Ino, LockFamily, LockKind, LockRange};
-use forebay_vfs::{LockRequest, Locked};
+use forebay_types::{Code, Conflict, Ino, Lock, LockFamily, LockKind, LockRange};
+use forebay_vfs::{LockRequest, Lockable, Locked, Outdated};
 use std::{future::pending, pin::pin, time::Duration};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
-/// How often a program that waits for a lock asks for it: at first …
+/// How often a program that waits for the lock of another node asks for it: at first …
 const FIRST_POLL: Duration = Duration::from_millis(5);
 /// … and after a while.
 const LAST_POLL: Duration = Duration::from_millis(200);
+/// How long a non-blocking `flock` waits anyway, because the kernel reports a `close` only after it has returned.
+const GRACE: Duration = Duration::from_millis(20);
 
 /// A request for a lock through an open file.
 #[derive(Clone, Copy, Debug)]
@@ -28,25 +28,48 @@ pub(crate) struct LockCall {
     pub(crate) request: LockRequest,
 }
 
+/// An owner that has taken a lock of `fcntl` through an open file.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Locker {
+    handle: u64,
+    node: Ino,
+    owner: u64,
+}
+
 /// `EAGAIN` would mean that another program has the lock.
 fn failed(error: forebay_client::Error) -> Failure {
     let errno = match error.code {
-        Code::NoSpace | Code::QuotaExceeded | Code::TooLarge => libc::ENOLCK,
+        Code::NoSpace | Code::QuotaExceeded | Code::TooLarge | Code::CrossMount => libc::ENOLCK,
         Code::Stale => libc::ESTALE,
         _ => libc::EIO,
     };
     Failure::new(errno, error.message)
 }
 
+fn unlock(owner: u64, family: LockFamily, pid: u32) -> LockRequest {
+    LockRequest {
+        owner,
+        family,
+        range: LockRange::WHOLE,
+        kind: LockKind::Unlock,
+        pid,
+    }
+}
+
 impl<B: Backing> Fs<B> {
+    fn locking(&self) -> Result<&Writing> {
+        let none = || Failure::new(libc::ENOSYS, "the kernel keeps the locks");
+        self.writing.as_ref().ok_or_else(none)
+    }
+
     /// Takes, changes or releases a lock. Fails with `EWOULDBLOCK` unless the caller `waits`, until that resolves. Returns
-    /// whether the kernel has to forget what it has cached of the file.
+    /// what the kernel has to forget.
     pub(crate) async fn lock(
         &self,
         call: LockCall,
         waits: Option<impl Future<Output = ()>>,
-    ) -> Result<bool> {
-        let (node, request) = (call.node, call.request);
+    ) -> Result<Outdated> {
+        let (writing, node, request) = (self.locking()?, call.node, call.request);
         let is_waiting = waits.is_some();
         let mut signal = pin!(async {
             match waits {
@@ -55,93 +78,134 @@ impl<B: Backing> Fs<B> {
             }
             Failure::new(libc::EINTR, "a signal has ended the wait for a lock")
         });
-        let Some(writing) = &self.writing else {
-            return Err(Failure::new(libc::ENOSYS, "the kernel keeps the locks"));
+        let is_other_kind = |held: &Lock| {
+            (held.owner, held.family) == (request.owner, request.family)
+                && held.kind != request.kind
         };
-        if !writing.has_cluster_locks {
-            let (flocks, log) = (&writing.flocks, self.drafts.log.as_ref());
-            if request.kind == LockKind::Unlock {
-                flocks.unlock(log, request.owner);
-            } else {
-                let lock = (request.owner, request.kind == LockKind::Exclusive);
-                tokio::select! {
-                    biased;
-                    locked = flocks.lock(log, self.serial(node), lock, is_waiting) => locked?,
-                    interrupted = signal => return Err(interrupted),
-                }
-            }
-            return Ok(false);
-        }
-        if request.kind == LockKind::Unlock && self.volume().locks_on(id(node)).is_empty() {
-            return Ok(false);
-        }
-        self.follow(node).await?;
         if request.family == LockFamily::Posix {
-            let mut owners = writing.lock_owners.lock();
-            let owners = owners.entry(call.handle).or_default();
-            owners.extend((!owners.contains(&request.owner)).then_some(request.owner));
-        } else if self.holds_other_kind(node, request) {
+            let (handle, owner) = (call.handle, request.owner);
+            writing.lockers.lock().insert(Locker {
+                handle,
+                node,
+                owner,
+            });
+        } else if self.locks_on(node).await.iter().any(is_other_kind) {
             // As in Linux. Otherwise two programs that upgrade their locks would wait for each other.
-            self.set_lock(node, unlock(request)).await?;
+            let unlock = unlock(request.owner, request.family, request.pid);
+            let unlocked = self.set_lock(node, unlock).await?;
+            if let (LockKind::Unlock, Locked::Granted(outdated)) = (request.kind, unlocked) {
+                return Ok(outdated);
+            }
         }
         let pauses = ExponentialBuilder::new()
             .with_min_delay(FIRST_POLL)
             .with_max_delay(LAST_POLL);
         let mut pauses = pauses.with_jitter().without_max_times().build();
-        let mut grace = (request.family == LockFamily::Flock).then_some(GRACE);
+        let grace = Instant::now() + GRACE;
         loop {
-            let pause = match self.set_lock(node, request).await? {
-                Locked::Granted { is_outdated } => return Ok(is_outdated),
-                Locked::Refused(_) if is_waiting => pauses.next(),
-                Locked::Refused(conflict) => grace.take().filter(|_| conflict.is_local),
+            let changed = self.volume().locks_changed()?;
+            let conflict = match self.set_lock(node, request).await? {
+                Locked::Granted(outdated) => return Ok(outdated),
+                Locked::Refused(conflict) => conflict,
+            };
+            let may_end = conflict.is_local && request.family == LockFamily::Flock;
+            let until = match Instant::now() {
+                now if is_waiting => now + pauses.next().unwrap_or(LAST_POLL),
+                now if may_end && now < grace => grace,
+                _ => {
+                    return Err(Failure::new(
+                        libc::EWOULDBLOCK,
+                        "another program has locked the file",
+                    ));
+                }
             };
             // Only between two requests, so that a program that is interrupted does not have the lock.
             tokio::select! {
-                () = sleep(pause.ok_or_else(taken)?) => {}
+                () = changed, if conflict.is_local => {}
+                () = sleep_until(until) => {}
                 interrupted = &mut signal => return Err(interrupted),
             }
         }
     }
 
     async fn set_lock(&self, node: Ino, request: LockRequest) -> Result<Locked> {
-        let related = self.drafts.written_by(request.pid);
-        let locked = self.volume().lock(id(node), request, related).await;
-        locked.map_err(failed)
+        let on = self.lockable(node).await;
+        let locked = self.volume().lock(on, request).await.map_err(failed)?;
+        if on.is_local {
+            return Ok(locked);
+        }
+        if let Locked::Granted(Outdated::Content(latest)) = locked {
+            if !is_mutable(node) {
+                // A snapshot reader keeps its version.
+                return Ok(Locked::Granted(Outdated::Names));
+            }
+            Box::pin(self.follow(node, latest)).await?;
+        }
+        let serial = self.volume().draft_serial(id(node)).unwrap_or(on.serial);
+        self.locking()?.serials.keep(on.serial, serial);
+        Ok(locked)
     }
 
-    fn holds_other_kind(&self, node: Ino, request: LockRequest) -> bool {
-        self.volume().locks_on(id(node)).iter().any(|held| {
-            (held.owner, held.family) == (request.owner, request.family)
-                && held.kind != request.kind
-        })
-    }
-
-    /// A lock that would prevent this one.
-    pub(crate) async fn test_lock(&self, call: LockCall) -> Result<Option<Conflict>> {
-        self.follow(call.node).await?;
-        let tested = self.volume().test_lock(id(call.node), call.request).await;
-        tested.map_err(failed)
-    }
-
-    /// Gives an open node a draft, which a lock can move on to later versions.
-    async fn follow(&self, node: Ino) -> Result<()> {
+    /// Lets those who have a node open read another version.
+    async fn follow(&self, node: Ino, latest: Ino) -> Result<()> {
         if self.drafts.reader(node).is_none() {
-            let draft = self.volume().follow(id(node), self.inode_of(node)?).await;
-            let _draft = draft.map_err(failed)?;
-            self.drafts.attach(node);
+            match self.volume().follow(id(node), latest).await {
+                Ok(_draft) => drop(self.drafts.attach(node)),
+                // It was removed.
+                Err(error) if error.code == Code::Stale => {}
+                Err(error) => return Err(failed(error)),
+            }
         }
         Ok(())
     }
 
-    /// A file that the masters have forgotten can still be locked.
-    async fn serial(&self, node: Ino) -> Ino {
-        let written = self.volume().draft_attr(id(node)).map(|attr| attr.serial);
+    /// A lock that would prevent this one.
+    pub(crate) async fn test_lock(&self, call: LockCall) -> Result<Option<Conflict>> {
+        let on = self.lockable(call.node).await;
+        let tested = self.volume().test_lock(on, call.request).await;
+        tested.map_err(failed)
+    }
+
+    /// The serial number of a node, if that is known without the masters.
+    fn known_serial(&self, node: Ino) -> Option<Ino> {
         // For a replaced inode, the masters answer with the file that has its name now, which may be another one.
         let looked_up = || Some(self.writing.as_ref()?.lookups.get(&node)?.1);
-        match written.or_else(looked_up) {
+        self.volume().draft_serial(id(node)).or_else(looked_up)
+    }
+
+    /// Whether programs of this mount use locks that count on all nodes for a file.
+    pub(crate) fn is_used_with_locks(&self, node: Ino) -> bool {
+        let serials = self.writing.as_ref().map(|writing| &writing.serials);
+        serials.is_some_and(|it| {
+            it.keeps_any()
+                && self
+                    .known_serial(node)
+                    .is_some_and(|serial| it.kept(serial).is_some())
+        })
+    }
+
+    async fn lockable(&self, node: Ino) -> Lockable {
+        let serial = match self.known_serial(node) {
             Some(serial) => serial,
-            None => self.getattr(node).await.map_or(node, |it| it.value.serial),
+            None => Box::pin(self.getattr(node))
+                .await
+                .map_or(node, |it| it.value.serial),
+        };
+        Lockable {
+            id: id(node),
+            serial,
+            ino: self.inode_of(node).unwrap_or(Ino(0)),
+            is_local: !self.has_cluster_locks(),
         }
+    }
+
+    async fn locks_on(&self, node: Ino) -> Vec<Lock> {
+        self.volume().locks_on(self.lockable(node).await)
+    }
+
+    /// Whether a `close` may have locks to release.
+    pub(crate) fn has_locks(&self) -> bool {
+        self.volume().has_locks()
     }
 
     /// Releases the locks of `fcntl` that a process has on a file, because it closes a descriptor of it.
@@ -151,73 +215,68 @@ impl<B: Backing> Fs<B> {
         owner: u64,
         process: impl FnOnce() -> u32,
     ) -> Result<()> {
-        let Some(writing) = self.writing.as_ref().filter(|it| it.has_cluster_locks) else {
-            return Ok(());
-        };
-        if self.drafts.reader(node).is_none() {
-            return Ok(());
-        }
-        let request = LockRequest {
-            owner,
-            family: LockFamily::Posix,
-            range: LockRange::WHOLE,
-            kind: LockKind::Unlock,
-            pid: process(),
-        };
-        self.set_lock(node, request).await?;
-        // So that the last close of this open does not release what the process locks through another one.
-        for owners in writing.lock_owners.lock().values_mut() {
-            owners.retain(|other| *other != owner);
+        if self.has_locks() {
+            self.set_unlock(node, unlock(owner, LockFamily::Posix, process()))
+                .await?;
+            // So that the last close of this open does not release what the process locks through another one.
+            let is_other = |it: &Locker| (it.node, it.owner) != (node, owner);
+            self.locking()?.lockers.lock().retain(is_other);
         }
         Ok(())
     }
 
-    /// Releases the locks that belong to an open that has ended; all of them if it was the last one. No program waits for
-    /// this, so it is tried until the files are committed or the locks are lost.
+    async fn set_unlock(&self, node: Ino, unlock: LockRequest) -> Result<()> {
+        let on = self.lockable(node).await;
+        self.volume()
+            .lock(on, unlock)
+            .await
+            .map(drop)
+            .map_err(failed)
+    }
+
+    /// Releases the locks that belong to an open that has ended. No program waits for this, so it is tried until the files
+    /// are committed or the locks are lost.
     pub(crate) async fn unlock_at_release(&self, node: Ino, handle: u64, flock: Option<u64>) {
-        let Some(writing) = &self.writing else {
+        let Ok(writing) = self.locking() else {
             return;
         };
-        if !writing.has_cluster_locks {
-            if let Some(owner) = flock {
-                writing.flocks.unlock(self.drafts.log.as_ref(), owner);
-            }
+        let own: Vec<_> = writing
+            .lockers
+            .lock()
+            .extract_if(|it| it.handle == handle)
+            .collect();
+        if !self.has_locks() {
             return;
         }
-        let owners = writing
-            .lock_owners
-            .lock()
-            .remove(&handle)
-            .unwrap_or_default();
+        let own = own.iter().map(|it| unlock(it.owner, LockFamily::Posix, 0));
+        let mut ending: Vec<_> = own
+            .chain(flock.map(|it| unlock(it, LockFamily::Flock, 0)))
+            .collect();
         // First: a lock that is taken later has an open that counts.
-        let locks = self.volume().locks_on(id(node));
+        let locks = self.locks_on(node).await;
         let is_last = self.drafts.opens(node) + self.inodes().opens(node) <= 1;
-        let mut pauses = backoff().without_max_times().build();
         for held in locks {
-            let is_own = match held.family {
-                LockFamily::Flock => flock == Some(held.owner),
-                LockFamily::Posix => owners.contains(&held.owner),
+            let is_it = |it: &&mut LockRequest| (it.owner, it.family) == (held.owner, held.family);
+            // A predecessor of this process has granted it.
+            let is_inherited = || {
+                !writing
+                    .lockers
+                    .lock()
+                    .iter()
+                    .any(|it| it.owner == held.owner)
             };
-            let request = LockRequest {
-                owner: held.owner,
-                family: held.family,
-                range: LockRange::WHOLE,
-                kind: LockKind::Unlock,
-                pid: held.pid,
-            };
-            while (is_own || is_last)
-                && let Err(failure) = self.set_lock(node, request).await
-            {
+            if let Some(request) = ending.iter_mut().find(is_it) {
+                request.pid = held.pid;
+            } else if is_last && held.family == LockFamily::Posix && is_inherited() {
+                ending.push(unlock(held.owner, held.family, held.pid));
+            }
+        }
+        let mut pauses = backoff().without_max_times().build();
+        for request in ending {
+            while let Err(failure) = self.set_unlock(node, request).await {
                 tracing::debug!(%failure, "cannot release a lock; retrying");
                 sleep(pauses.next().unwrap_or(LAST_POLL)).await;
             }
         }
-    }
-}
-
-fn unlock(request: LockRequest) -> LockRequest {
-    LockRequest {
-        kind: LockKind::Unlock,
-        ..request
     }
 }

@@ -11,7 +11,6 @@ mod exchange;
 mod failure;
 mod file_system;
 mod files;
-mod flocks;
 pub(crate) mod granted_names;
 mod leased_names;
 pub(crate) mod links;

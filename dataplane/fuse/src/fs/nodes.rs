@@ -42,7 +42,7 @@ const ROW: usize = 16;
 pub(crate) struct Settings {
     /// Names its lock session; never 0.
     pub(crate) session: u64,
-    /// The kernel leaves all locks to this process, which takes them at the masters.
+    /// The kernel leaves all locks to this process, and they count on all nodes.
     pub(crate) has_cluster_locks: bool,
     /// Files show their inodes until they are claimed, so that readers keep their version.
     pub(crate) has_snapshots: bool,

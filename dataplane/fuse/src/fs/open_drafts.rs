@@ -12,7 +12,7 @@ use super::{
 use crate::inodes::Backing;
 use async_trait::async_trait;
 use forebay_client::LockSession;
-use forebay_types::Ino;
+use forebay_types::{Ino, LockSet};
 use forebay_vfs::{DraftId, Observer, Reader, Vfs, Volume, Writer};
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
@@ -277,14 +277,6 @@ impl<B: Backing> OpenDrafts<B> {
             .collect()
     }
 
-    /// The drafts that a process may be writing.
-    pub(super) fn written_by(&self, process: u32) -> Vec<DraftId> {
-        let table = self.table.lock();
-        let is_own = |opener: &Opener| [process, 0].contains(&opener.process);
-        let written = table.iter().filter(|(_, it)| it.writing().any(is_own));
-        written.map(|(node, _)| id(*node)).collect()
-    }
-
     /// How often a node is open, other than by readers of the published version.
     pub(super) fn opens(&self, node: Ino) -> u64 {
         let table = self.table.lock();
@@ -307,7 +299,6 @@ impl<B: Backing> OpenDrafts<B> {
         Some(Noted {
             snapshot: snapshot?,
             counts: entry.counts(),
-            is_locked: self.volume.is_locked(id(node)),
         })
     }
 }
@@ -325,6 +316,19 @@ impl<B: Backing> Observer for OpenDrafts<B> {
     fn published(&self, id: DraftId, ino: Ino) {
         self.nodes.set(Ino(id.0), ino);
         self.reading.inodes.forget(Ino(id.0));
+    }
+
+    fn locks_changed(&self, before: &LockSet, after: &LockSet) {
+        if let Some(log) = &self.log {
+            log.replace_locks(before, after);
+        }
+    }
+
+    fn written_by(&self, process: u32) -> Vec<DraftId> {
+        let table = self.table.lock();
+        let is_own = |opener: &Opener| [process, 0].contains(&opener.process);
+        let written = table.iter().filter(|(_, it)| it.writing().any(is_own));
+        written.map(|(node, _)| id(*node)).collect()
     }
 
     fn abandoned(&self, id: DraftId) {

@@ -66,7 +66,13 @@ impl Expiry {
                 })
         };
         let sessions = live().map(|(session, ..)| session).collect();
-        let silent = self.renewals.silent(&sessions, Instant::now());
+        let has_only_locks = |session| {
+            let rows = table.session(session).map(|(_, holder)| &holder.rows);
+            rows.is_some_and(|rows| rows.claims.is_empty() && rows.count() > 0)
+        };
+        let silent = self
+            .renewals
+            .silent(&sessions, has_only_locks, Instant::now());
         let mut expiries = Vec::new();
         for (session, incarnation, holder) in live().filter(|(id, ..)| silent.contains(id)) {
             expiries.push(async move {

@@ -7,7 +7,7 @@ use crate::{
     metrics::Metrics,
     raft::proposer::Proposer,
 };
-use forebay_meta::{Command, LockChange, LockCommand, LockPlan, Locks, Meta};
+use forebay_meta::{Command, HolderState, LockChange, LockCommand, LockPlan, Locks, Meta};
 use forebay_namespace::{
     change::Claim,
     error::{Error, Result},
@@ -15,12 +15,20 @@ use forebay_namespace::{
     tree::unknown,
 };
 use forebay_proto::v1::{self, lock_request::Action, locks_server};
-use forebay_types::{Code, Conflict, Ino, Lock, LockKind, LockSessionId, MountSpec};
-use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _, path::Path, sync::Arc, time::Instant};
+use forebay_types::{Code, Conflict, Ino, Level, Lock, LockKind, LockSessionId, MountSpec};
+use std::{
+    ffi::OsStr,
+    os::unix::ffi::OsStrExt as _,
+    path::Path,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use tonic::{Request, Response, Status};
 
 /// Proposals for one request. More than one is needed only if a concurrent change gets in between.
 const PROPOSALS: usize = 3;
+/// How long a session waits for others to ask for its files, before it has to call again.
+const AWAITED: Duration = Duration::from_secs(2);
 
 pub(crate) struct LockService {
     pub(crate) authorizer: Arc<Authorizer>,
@@ -90,7 +98,9 @@ impl Call<'_> {
             Task::Test(lock) => {
                 self.require_option(lock.file.dir)?;
                 let locks = self.renewed()?;
-                Ok(self.response(&locks, locks.conflict(self.session, &lock)?))
+                let conflict = locks.conflict(self.session, &lock)?;
+                let conflict = conflict.map(|it| self.ask_holders(&locks, &lock, it));
+                Ok(self.response(&locks, conflict))
             }
             Task::Renew { list } => {
                 let locks = self.renewed()?;
@@ -154,7 +164,12 @@ impl Call<'_> {
             let locks = self.renewed()?;
             match locks.plan(self.session, self.node.as_deref(), &change)? {
                 LockPlan::Unchanged => return Ok(self.response(&locks, None)),
-                LockPlan::Conflict(conflict) => return Ok(self.response(&locks, Some(conflict))),
+                LockPlan::Conflict(mut conflict) => {
+                    if let LockChange::Set(lock) = &change {
+                        conflict = self.ask_holders(&locks, lock, conflict);
+                    }
+                    return Ok(self.response(&locks, Some(conflict)));
+                }
                 LockPlan::Refused(code, reason) => return Err(Error::new(code, reason)),
                 LockPlan::Changed(_) if proposals == PROPOSALS => {
                     return Err(Error::new(Code::Busy, "the lock keeps changing"));
@@ -173,11 +188,28 @@ impl Call<'_> {
         }
     }
 
+    /// Notes that the sessions which prevent a lock are in the way. Returns the conflict, with whether all will yield.
+    fn ask_holders(&self, locks: &Locks, wanted: &Lock, conflict: Conflict) -> Conflict {
+        let mut is_yielding = true;
+        for (_, holder) in locks.table.holders() {
+            let HolderState::Live(session) = holder.state else {
+                continue;
+            };
+            for held in holder.rows.locks.conflicts(wanted, session == self.session) {
+                is_yielding &= self.term.renewals.ask(session, held, Instant::now());
+            }
+        }
+        Conflict {
+            is_yielding,
+            ..conflict
+        }
+    }
+
     fn require_option(&self, dir: Ino) -> Result<()> {
         if has_cluster_locks(self.meta, dir)? {
             return Ok(());
         }
-        let text = format!("the mount of directory {dir} does not have locks=cluster");
+        let text = format!("the mount of directory {dir} has local locks");
         Err(Error::new(Code::Unsupported, text))
     }
 
@@ -201,6 +233,7 @@ impl Call<'_> {
             index: locks.index,
             timeout_ms: super::millis(self.term.renewals.timeout),
             conflict: conflict.map(Into::into),
+            hands_over: self.meta.level() >= Level::OUTBOX,
             ..v1::LockResponse::default()
         }
     }
@@ -222,7 +255,7 @@ fn mounts_around(meta: &Meta, dir: Ino) -> Result<Vec<Arc<MountSpec>>> {
 fn has_cluster_locks(meta: &Meta, dir: Ino) -> Result<bool> {
     let state = meta.dir_state(dir)?.ok_or_else(|| unknown(dir))?;
     let mount = state.mount.and_then(|mount| meta.mount(mount));
-    Ok(mount.is_some_and(|mount| mount.spec.has_cluster_locks()))
+    Ok(mount.is_some_and(|mount| mount.spec.has_cluster_locks(meta.level())))
 }
 
 #[tonic::async_trait]
@@ -248,10 +281,24 @@ impl locks_server::Locks for LockService {
         mounts.retain(|spec| spec.is_writable() || spec.is_scratch());
         Ok(Response::new(v1::LocksEnabledResponse {
             enabled: has_cluster_locks(meta, dir)?
-                || mounts.iter().any(|spec| spec.has_cluster_locks()),
+                || mounts
+                    .iter()
+                    .any(|spec| spec.has_cluster_locks(meta.level())),
             has_snapshots: !mounts.is_empty() && mounts.iter().all(|spec| spec.has_snapshots()),
             is_writable: !mounts.is_empty(),
         }))
+    }
+
+    async fn await_asked(
+        &self,
+        request: Request<v1::AwaitAskedRequest>,
+    ) -> std::result::Result<Response<v1::AwaitAskedResponse>, Status> {
+        self.metrics.call("AwaitAsked");
+        let session = LockSessionId(request.get_ref().session);
+        let renewals = self.leadership.term().await?.renewals.clone();
+        let asked = tokio::time::timeout(AWAITED, renewals.asked(session)).await;
+        let locks = asked.iter().flatten().map(Into::into).collect();
+        Ok(Response::new(v1::AwaitAskedResponse { locks }))
     }
 
     async fn call(

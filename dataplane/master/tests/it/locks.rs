@@ -88,7 +88,7 @@ impl Group {
         let addresses = running.iter().map(|(master, _)| master.address().clone());
         let addresses = Addresses::new(addresses.collect()).unwrap();
         let client = Client::new(dialer, &addresses);
-        let spec = spec("/w", &[("write", "back"), ("locks", "cluster")]);
+        let spec = spec("/w", &[("write", "back")]);
         let mount = client.mount(&spec).await.unwrap();
         Group {
             dir: resolve(&client, "/w").await,
@@ -226,12 +226,9 @@ async fn waiters_and_repeated_requests_write_nothing_to_the_journal() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn locks_need_the_option_and_claims_do_not() {
+async fn an_option_keeps_locks_on_their_nodes_but_not_claims() {
     let group = Group::start(1, 30).await;
-    let read_only = spec("/plain", &[("locks", "cluster")]);
-    let refused = group.client.mount(&read_only).await.unwrap_err();
-    assert!(refused.message.contains("needs write="), "{refused}");
-    let plain = spec("/plain", &[("write", "through")]);
+    let plain = spec("/plain", &[("write", "through"), ("locks", "local")]);
     group.client.mount(&plain).await.unwrap();
     let (session, plain) = (group.session(1), resolve(&group.client, "/plain").await);
     let root = forebay_types::Ino::ROOT;
@@ -241,8 +238,8 @@ async fn locks_need_the_option_and_claims_do_not() {
         (root, false, false),
         (root, true, true),
     ] {
-        let found = forebay_client::has_cluster_locks(&group.client, dir, or_below).await;
-        assert_eq!(found.unwrap(), is_on, "{dir} {or_below}");
+        let found = forebay_client::sharing(&group.client, dir, or_below).await;
+        assert_eq!(found.unwrap().enabled, is_on, "{dir} {or_below}");
     }
     let mut lock = group.lock(Shared, 0);
     lock.file.dir = plain;
@@ -346,9 +343,11 @@ async fn the_next_holder_waits_for_dirty_files_from_before_the_expiry() {
         }
     });
     assert!(group.gets(&group.session(1), Exclusive, 0).await);
-    group.outlast_a_silent_session().await;
-    group.outlast_a_silent_session().await;
     let next = group.session(2);
+    // A silent session expires once it is in the way.
+    assert!(!group.gets(&next, Shared, 0).await);
+    group.outlast_a_silent_session().await;
+    group.outlast_a_silent_session().await;
     assert!(!group.gets(&next, Shared, 0).await);
     let returned = group.session(1);
     assert_eq!(returned.resume().await.unwrap(), Held::default());

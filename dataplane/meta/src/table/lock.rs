@@ -191,12 +191,7 @@ impl LockTable {
             let is_local = holder.state == HolderState::Live(session);
             for held in holder.rows.locks.conflicts(wanted, is_local) {
                 if held.file.dir == wanted.file.dir || is_in_mount(held.file.dir)? {
-                    return Ok(Some(Conflict {
-                        kind: held.kind,
-                        range: held.range,
-                        pid: held.pid,
-                        is_local,
-                    }));
+                    return Ok(Some(held.as_conflict(is_local)));
                 }
             }
         }

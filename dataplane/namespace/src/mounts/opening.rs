@@ -47,7 +47,7 @@ pub(super) async fn open_stores(
     specs: &[MountSpec],
     open: &OpenUnderStore,
     unreachable: Unreachable,
-    checks_locks: bool,
+    checks_writes: bool,
 ) -> Result<Vec<Opened>> {
     try_join_all(specs.iter().map(async |spec| {
         let refuse = |error: forebay_ufs::Error| {
@@ -71,7 +71,7 @@ pub(super) async fn open_stores(
             None
         } else {
             let store = open(spec).map_err(refuse)?;
-            let probed = timeout(PROBE_TIMEOUT, probe(spec, &*store, checks_locks)).await;
+            let probed = timeout(PROBE_TIMEOUT, probe(spec, &*store, checks_writes)).await;
             match probed.unwrap_or_else(|_| Err(timed_out(PROBE_TIMEOUT))) {
                 Ok(()) => {}
                 Err(error) if unreachable.tolerates(spec) && error.code.is_transient() => {

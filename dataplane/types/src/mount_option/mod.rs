@@ -37,8 +37,8 @@ mount_options! {
     COPIES = "copies", Number(1, 3), Described("2; in `forebay local` 1"),
         "With `write=back`, the number of workers that have a file when `close` returns",
         of(CHANGING), not_in_datasets();
-    LOCKS = "locks", OneOf(&[LOCKS_LOCAL, LOCKS_CLUSTER]), Value(LOCKS_LOCAL),
-        "Where `flock` and `fcntl` locks count: on their node, or on all nodes. `cluster` needs `write`, and a store that enforces conditional uploads",
+    LOCKS = "locks", OneOf(&[LOCKS_LOCAL, LOCKS_CLUSTER]), Value(LOCKS_CLUSTER),
+        "Where `flock` and `fcntl` locks count: on their node, or on all nodes",
         of(CHANGING), not_in_datasets();
     LIVE = "live", Form("at most 16 globs such as `logs/**;**/*.log`"), Described("no file"),
         "Files that are uploaded every 15 s while they change, open or not, and whose appends readers on other nodes follow",
@@ -47,7 +47,7 @@ mount_options! {
         "With `copy`, `link` copies a file in the store, and fails if the new name exists",
         of(CHANGING);
     READERS = "readers", OneOf(&["current", READERS_SNAPSHOT]), Value("current"),
-        "With `snapshot`, a reader in a writable mount keeps the version that it has opened, and reads at the speed of the disk. Not with `locks=cluster`",
+        "With `snapshot`, a reader in a writable mount keeps the version that it has opened, and reads at the speed of the disk",
         of(CHANGING), not_in_datasets();
     SYMLINKS = "symlinks", OneOf(&[SYMLINKS_FILES, "show"]), Value("show"),
         "With `files`, read-only mounts list the file `NAME.rclonelink` instead of the symbolic link `NAME`",

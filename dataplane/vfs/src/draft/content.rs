@@ -405,11 +405,15 @@ impl Changing<'_> {
 
 impl Turn<'_> {
     /// Takes over what the masters know of the file now, unless the draft has changes and the caller does not want to
-    /// `discard` them. Returns whether that is another content.
+    /// `discard` them. An empty draft yields to another version, which was written after it was emptied. Returns whether
+    /// that is another content.
     pub(crate) async fn refresh(&self, record: DraftRecord, discard: bool) -> bool {
         let _rest = self.rest().await;
         let mut state = self.edit();
         let is_changed = state.progress.is_changed();
+        let is_empty = || state.content.file.metadata().is_ok_and(|it| it.len() == 0);
+        let discard =
+            discard || is_changed && record.attr.ino != state.record.attr.ino && is_empty();
         if (is_changed && !discard) || state.dirty.is_some() {
             return false;
         }

@@ -7,7 +7,7 @@ use forebay_client::{
     Error, LocalWorker, Result,
     session::{Author, Permit},
 };
-use forebay_types::{Attr, Code, FileKind, Ino, Name, Op};
+use forebay_types::{Attr, Code, FileKind, Ino, LockSet, Name, Op};
 use std::sync::{Arc, Weak};
 use tokio::runtime::Handle;
 
@@ -33,6 +33,14 @@ pub trait Observer: Send + Sync {
 
     /// The under store is about to lose the content of `ino`. An error puts that off.
     async fn before_replacing(&self, ino: Ino) -> Result<()>;
+
+    /// The locks of programs on a file have changed. A successor of the process needs them.
+    fn locks_changed(&self, _before: &LockSet, _after: &LockSet) {}
+
+    /// The drafts that a process may be writing.
+    fn written_by(&self, _process: u32) -> Vec<DraftId> {
+        Vec::new()
+    }
 }
 
 pub(crate) struct Context {
@@ -90,6 +98,23 @@ impl Context {
         match self.observer().filter(|_| ino != Ino(0)) {
             Some(observer) => observer.before_replacing(ino).await,
             None => Ok(()),
+        }
+    }
+
+    pub(crate) fn written_by(&self, process: u32) -> Vec<DraftId> {
+        let observer = self.observer();
+        observer.map_or_else(Vec::new, |it| it.written_by(process))
+    }
+
+    /// As [`Context::check_locks`], but waits through a short outage of the masters.
+    pub(crate) async fn await_locks(&self, dir: Ino) -> Result<()> {
+        match (self.check_locks(dir), &self.locks) {
+            (Err(error), Some(locks)) if error.code.is_transient() => {
+                // Boxed, because it would enlarge the future of every write.
+                Box::pin(self.vfs.outlast(dir, || locks.session.renew())).await?;
+                locks.check(dir)
+            }
+            (checked, _) => checked,
         }
     }
 

@@ -306,6 +306,10 @@ impl Draft {
         attr
     }
 
+    pub(crate) fn serial(&self) -> Ino {
+        self.state.lock().record.attr.serial
+    }
+
     /// The permission bits, without a call to the disk.
     pub(crate) fn mode(&self) -> u16 {
         self.state.lock().record.attr.mode
@@ -485,6 +489,15 @@ impl Draft {
     pub(crate) fn check_locks(&self) -> Result<()> {
         let dir = self.state.lock().record.place.as_ref().map(|(dir, _)| *dir);
         dir.map_or(Ok(()), |dir| self.context.check_locks(dir))
+    }
+
+    /// The same, but waits through a short outage of the masters.
+    pub(crate) async fn await_locks(&self) -> Result<()> {
+        let dir = self.state.lock().record.place.as_ref().map(|(dir, _)| *dir);
+        match dir {
+            Some(dir) => self.context.await_locks(dir).await,
+            None => Ok(()),
+        }
     }
 
     /// Fails if what was written is not under its name.

@@ -9,12 +9,17 @@ use super::{
 };
 use crate::vfs::Vfs;
 use forebay_client::{DraftRecord, Hold, Result, Upload};
-use forebay_types::{AccessChange, Code, FileRef, Fingerprint, Ino, PAGE_SIZE, SCRATCH_PREFIX};
+use forebay_types::{
+    AccessChange, Code, FileKind, FileRef, Fingerprint, Ino, PAGE_SIZE, SCRATCH_PREFIX,
+};
 use std::{
     fs::File,
     os::unix::fs::{FileExt as _, MetadataExt as _},
     sync::Arc,
 };
+
+/// How often a file tries to replace an empty one that other nodes keep replacing.
+const EMPTY_VERSIONS: usize = 16;
 
 /// What has become of a revision that is to be published.
 pub(super) enum Offer {
@@ -212,6 +217,26 @@ impl Turn<'_> {
         }
     }
 
+    /// The file that has the name in `record`, if it is empty.
+    async fn empty_version(&self, record: &DraftRecord) -> Result<Option<FileRef>> {
+        let Some((dir, name)) = record
+            .place
+            .as_ref()
+            .filter(|_| !self.state.lock().is_claimed)
+        else {
+            return Ok(None);
+        };
+        let namespace = self.context.vfs.namespace();
+        namespace.catch_up().await?;
+        match namespace.lookup(*dir, name).await?.value {
+            Some(it) if it.kind == FileKind::File && it.size == 0 && it.special.is_none() => {
+                let found = namespace.file_ref(it.ino, true).await.ok();
+                Ok(found.filter(|it| it.size() == 0))
+            }
+            _ => Ok(None),
+        }
+    }
+
     async fn publish_or_beside(
         &self,
         record: &mut DraftRecord,
@@ -226,10 +251,26 @@ impl Turn<'_> {
             },
             ..record.clone()
         };
-        let conflict = match self
-            .publish(&without_key(record), content.clone(), replaces, 0)
-            .await
-        {
+        let may_replace_empty = replaces.as_ref().is_none_or(|it| it.size == 0);
+        let own = without_key(record);
+        let mut published = self.publish(&own, content.clone(), replaces, 0).await;
+        let is_conflict =
+            |it: &Result<Ino>| it.as_ref().is_err_and(|it| it.code == Code::AlreadyExists);
+        // Lock files are created and emptied by all who want the lock, and nothing is lost with them.
+        for _ in 0..EMPTY_VERSIONS {
+            if !(may_replace_empty && is_conflict(&published)) {
+                break;
+            }
+            let Some(empty) = self.empty_version(record).await? else {
+                break;
+            };
+            let mut own = own.clone();
+            own.attr.ino = empty.id.ino;
+            published = self
+                .publish(&own, content.clone(), Some(empty.fingerprint), 0)
+                .await;
+        }
+        let conflict = match published {
             Err(error) if error.code == Code::AlreadyExists => error,
             published => return published,
         };

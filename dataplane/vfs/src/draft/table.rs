@@ -121,13 +121,11 @@ impl Drafts {
         self.find(name, true, |draft| draft.is_at(dir, name))
     }
 
-    /// The drafts that have left a name to another writer.
-    pub(crate) fn superseded_at(&self, (dir, name): &Place) -> Vec<Arc<Draft>> {
+    /// The drafts with a name, also those that have left it to another writer.
+    pub(crate) fn all_at(&self, (dir, name): &Place) -> Vec<Arc<Draft>> {
         let ids = self.names.get(name).into_iter();
         let named = ids.filter_map(|id| self.get(id));
-        named
-            .filter(|it| it.is_at(*dir, name) && !it.has_name())
-            .collect()
+        named.filter(|it| it.is_at(*dir, name)).collect()
     }
 
     /// The drafts in a directory that are written.

@@ -46,7 +46,7 @@ impl Volume {
     }
 
     async fn start_new(&self, id: DraftId, new: NewFile, may_be_taken: bool) -> Result<Writer> {
-        self.context.check_locks(new.dir)?;
+        self.context.await_locks(new.dir).await?;
         self.require_descriptor().await?;
         let moves = self.moves.load(Ordering::Relaxed);
         let place = new.name.map(|name| (new.dir, name));
@@ -181,7 +181,7 @@ impl Volume {
             (draft, writer)
         };
         if start == Start::Empty {
-            draft.check_locks()?;
+            draft.await_locks().await?;
             writer.require_seen(seen).await?;
             draft.change(|it| it.resize(0)).await?;
         }

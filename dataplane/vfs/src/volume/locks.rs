@@ -1,13 +1,37 @@
-//! File locks across nodes, for mounts with `locks=cluster` (decision 46).
+//! The requests of programs for file locks (`docs/internals/writing.md`).
 //!
-//! A lock is on a draft, which may be unfetched. Taking it moves the draft on to the latest published version, and giving up
-//! an exclusive one commits first. Files of other mounts, and those without a name, are locked on this node only.
+//! The volume decides between its own programs. The first lock on a file takes it for this node, and further ones need
+//! nothing of the masters until it is [handed over](super::hand_over).
 
-use super::{shared::Volume, ties::is_version_of};
-use crate::draft::{ANYBODY, Changing, Draft, DraftId, Held, LOCAL, lost_lock};
-use forebay_client::{Error, Result, has_cluster_locks};
-use forebay_types::{Code, Conflict, Ino, Lock, LockFamily, LockKind, LockRange, LockedFile, Name};
-use std::sync::Arc;
+use super::shared::Volume;
+use crate::draft::{DraftId, Held, HeldFile, LOCAL, Step, guards_memory, lost_lock, nameless};
+use backon::BackoffBuilder as _;
+use forebay_client::{Error, Result, call::backoff};
+use forebay_types::{
+    Code, Conflict, Ino, Lock, LockFamily, LockKind, LockRange, LockSet, LockedFile,
+};
+use std::{
+    sync::Arc,
+    task::Poll,
+    time::{Duration, Instant},
+};
+use tokio::time::sleep;
+
+/// How long a request waits for another node to hand a file over, before that counts as a conflict.
+const HAND_OVER: Duration = Duration::from_secs(5);
+/// Most locks on one file. The masters must be able to take them.
+const MOST_LOCKS: usize = 2_048;
+
+/// An open file, which need not have a draft.
+#[derive(Clone, Copy, Debug)]
+pub struct Lockable {
+    pub id: DraftId,
+    pub serial: Ino,
+    /// The version that it shows; 0 if that was never published.
+    pub ino: Ino,
+    /// Its locks do not count on other nodes.
+    pub is_local: bool,
+}
 
 /// A request for a lock, or to release one.
 #[derive(Clone, Copy, Debug)]
@@ -23,21 +47,18 @@ pub struct LockRequest {
 /// The answer to a [`LockRequest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Locked {
-    /// `is_outdated`: what was read of the file before may be of an older version.
-    Granted {
-        is_outdated: bool,
-    },
+    Granted(Outdated),
     Refused(Conflict),
 }
 
-fn locked_file(draft: &Draft, is_remote: bool) -> LockedFile {
-    let record = draft.record();
-    let serial = record.attr.serial;
-    let (dir, name) = record.place.filter(|_| is_remote).unwrap_or_else(|| {
-        let name = Name::new(serial.to_string()).expect("a number is a name");
-        (LOCAL, name)
-    });
-    LockedFile { dir, name, serial }
+/// What a front end has to forget before a program learns that it has a lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outdated {
+    Nothing,
+    /// The names that other nodes have changed.
+    Names,
+    /// Those, and what it has read of the file. That has this version now, to which a draft has moved on.
+    Content(Ino),
 }
 
 impl LockRequest {
@@ -53,225 +74,301 @@ impl LockRequest {
     }
 }
 
+/// Asks the masters again while other nodes are about to give way.
+async fn insist<F: Future<Output = Result<Option<Conflict>>>>(
+    lock: &Lock,
+    ask: impl Fn(Lock) -> F,
+) -> Result<Option<Conflict>> {
+    let deadline = Instant::now() + HAND_OVER;
+    let pauses = backoff()
+        .with_max_delay(HAND_OVER / 100)
+        .without_max_times();
+    for pause in pauses.build() {
+        match ask(lock.clone()).await? {
+            Some(held) if !held.is_yielding => return Ok(Some(held)),
+            Some(_) if Instant::now() < deadline => sleep(pause).await,
+            Some(_) if guards_memory(&lock.file, lock.family) => break,
+            answer => return Ok(answer),
+        }
+    }
+    let text = format!(
+        "another node uses '{}' as shared memory: for SQLite on several nodes, use a rollback journal instead of WAL",
+        lock.file.name
+    );
+    Err(Error::new(Code::CrossMount, text))
+}
+
 impl Volume {
-    fn held(&self) -> Result<&Held> {
-        let none = || Error::new(Code::Unsupported, "the volume has no lock session");
+    pub(super) fn held(&self) -> Result<&Held> {
+        let none = || Error::new(Code::Internal, "the volume has no lock session");
         self.context.locks.as_ref().ok_or_else(none)
     }
 
-    /// Whether the mount of a draft in this directory has `locks=cluster`.
-    pub(super) async fn has_cluster_locks(&self, draft: &Draft, dir: Ino) -> Result<bool> {
-        let mount = draft.record().mount;
-        let ask = has_cluster_locks(self.namespace().master(), dir, false);
-        self.cluster_locks.get_or_insert_async(&mount, ask).await
+    /// Whether any file is locked, or has just been.
+    pub fn has_locks(&self) -> bool {
+        self.held().is_ok_and(|held| !held.is_empty())
     }
 
-    async fn request_on(&self, draft: &Draft, request: LockRequest) -> Result<Lock> {
-        // The file may have lost its name since.
-        let known = self.held()?.on(&locked_file(draft, true));
-        if let Some(known) = known.into_iter().next() {
-            return Ok(request.on(known.file));
-        }
-        let is_remote = match draft.place() {
-            Some((dir, _)) if request.kind != LockKind::Unlock => {
-                self.has_cluster_locks(draft, dir).await?
-            }
-            _ => false,
+    /// The locks of programs on a file.
+    pub fn locks_on(&self, on: Lockable) -> Vec<Lock> {
+        let files = self.held().into_iter();
+        let files = files.flat_map(|held| held.matching(|it| it.is_of(on.id, on.serial)));
+        files.flat_map(|it| it.state().locks.0.clone()).collect()
+    }
+
+    /// Resolves when a program changes its locks after this call.
+    pub fn locks_changed(&self) -> Result<impl Future<Output = ()> + use<'_>> {
+        Ok(self.held()?.changed.notified())
+    }
+
+    /// A file as the masters know it.
+    async fn identify(&self, on: Lockable) -> Result<LockedFile> {
+        let place = match self.drafts.get(on.id) {
+            _ if on.is_local => None,
+            Some(draft) => draft.place(),
+            None => match self.namespace().resolve_inode(on.ino).await {
+                Ok(found) => found.name.map(|name| (found.parent, name)),
+                Err(error) if error.code.is_transient() => return Err(error),
+                // A file that the masters have forgotten can still be locked.
+                Err(_) => None,
+            },
         };
-        Ok(request.on(locked_file(draft, is_remote)))
-    }
-
-    /// A lock that would prevent this one.
-    pub async fn test_lock(&self, id: DraftId, request: LockRequest) -> Result<Option<Conflict>> {
-        let (held, draft) = (self.held()?, self.draft(id)?);
-        let lock = self.request_on(&draft, request).await?;
-        match held.conflict(&lock, false) {
-            None if lock.file.dir != LOCAL => held.session.test_lock(lock).await,
-            conflict => Ok(conflict),
-        }
-    }
-
-    /// The locks on a draft.
-    pub fn locks_on(&self, id: DraftId) -> Vec<Lock> {
-        let both = self.context.locks.as_ref().zip(self.drafts.get(id));
-        both.map_or_else(Vec::new, |(held, draft)| {
-            held.on(&locked_file(&draft, true))
+        let serial = on.serial;
+        Ok(match place {
+            Some((dir, name)) => {
+                self.unless_renamed(LockedFile { dir, name, serial }, serial)
+                    .await?
+            }
+            None => nameless(LOCAL, serial),
         })
     }
 
-    /// Whether a draft has a lock at the masters, or has lost one.
-    pub fn is_locked(&self, id: DraftId) -> bool {
-        let has_any = self.context.locks.as_ref().is_some_and(Held::has_any);
-        has_any && self.locks_on(id).iter().any(|lock| lock.file.dir != LOCAL)
-    }
-
-    /// Takes, changes or releases a lock, without waiting for others. It continues when the caller gives up. Before an
-    /// exclusive lock is given up, the file is committed, with the dirty files of its directory and those drafts there that
-    /// are `related`, such as a journal. If that fails, the lock stays.
-    pub async fn lock(
-        &self,
-        id: DraftId,
-        request: LockRequest,
-        related: Vec<DraftId>,
-    ) -> Result<Locked> {
-        let (volume, draft) = (self.clone(), self.draft(id)?);
-        // The requests of an owner take effect in their order, also one whose caller was killed.
-        let turn = self.owners.take(request.owner).await;
-        let locked = tokio::spawn(async move {
-            let _turn = turn;
-            // A successor has to know whether it is locked.
-            let lock = |_| volume.lock_now(&draft, request, &related);
-            draft.change(lock).await
-        });
-        let stopped = |_| Error::new(Code::Unavailable, "this process is stopping");
-        locked.await.map_err(stopped)?
-    }
-
-    async fn lock_now(
-        &self,
-        draft: &Arc<Draft>,
-        request: LockRequest,
-        related: &[DraftId],
-    ) -> Result<Locked> {
-        let (held, lock) = (self.held()?, self.request_on(draft, request).await?);
-        let (is_unlock, is_local) = (lock.kind == LockKind::Unlock, lock.file.dir == LOCAL);
-        let granted = |is_outdated| Ok(Locked::Granted { is_outdated });
-        if let Some(conflict) = held.conflict(&lock, is_local) {
-            return Ok(Locked::Refused(conflict));
+    async fn start_locking(&self, on: Lockable, family: LockFamily) -> Result<Arc<HeldFile>> {
+        let (held, file) = (self.held()?, self.identify(on).await?);
+        // The masters would take a file that has had the name for this one.
+        for former in held.matching(|it| it.family == family && it.file.is_same(&file)) {
+            let _turn = former.turn.lock().await;
+            if !former.state().is_of(on.id, on.serial) {
+                self.hand_over(&former).await?;
+            }
         }
-        let [own, lost] = held.of(&lock);
-        if !lost.is_empty() && !is_unlock {
+        Ok(held.add(on.id, file, family))
+    }
+
+    /// A lock that would prevent this one.
+    pub async fn test_lock(&self, on: Lockable, request: LockRequest) -> Result<Option<Conflict>> {
+        let held = self.held()?;
+        let lock = if let Some(file) = held.find(on.id, on.serial, request.family) {
+            let mut state = file.state();
+            let lock = request.on(state.file.clone());
+            match state.plan(&lock, held.session.epoch(), Instant::now()) {
+                Step::Refuse(conflict) => return Ok(Some(conflict)),
+                Step::Grant => return Ok(None),
+                Step::Take | Step::Ask | Step::Lost => lock,
+            }
+        } else {
+            request.on(self.identify(on).await?)
+        };
+        if lock.file.dir == LOCAL {
+            return Ok(None);
+        }
+        match insist(&lock, |lock| held.session.test_lock(lock)).await {
+            Err(error) if error.code == Code::Unsupported => Ok(None),
+            tested => tested,
+        }
+    }
+
+    /// Takes, changes or releases a lock, without waiting for other programs. It continues when the caller gives up.
+    /// `CrossMount`: another node uses the file, and no lock can make that safe.
+    pub async fn lock(&self, on: Lockable, request: LockRequest) -> Result<Locked> {
+        let volume = self.clone();
+        let mut locked = Box::pin(async move {
+            // The requests of an owner take effect in their order, also one whose caller was killed.
+            let _turn = volume.owners.take(request.owner).await;
+            volume.lock_now(on, request).await
+        });
+        // Most requests wait for nothing.
+        if let Poll::Ready(locked) = futures::poll!(&mut locked) {
+            return locked;
+        }
+        let stopped = |_| Error::new(Code::Unavailable, "this process is stopping");
+        tokio::spawn(locked).await.map_err(stopped)?
+    }
+
+    async fn lock_now(&self, on: Lockable, request: LockRequest) -> Result<Locked> {
+        let (held, is_unlock) = (self.held()?, request.kind == LockKind::Unlock);
+        let file = match held.find(on.id, on.serial, request.family) {
+            Some(file) => file,
+            None if is_unlock => return Ok(Locked::Granted(Outdated::Nothing)),
+            None => Box::pin(self.start_locking(on, request.family)).await?,
+        };
+        let _turn = file.turn.lock().await;
+        if !is_unlock && !file.state().is_local() && !held.session.is_valid() {
+            Box::pin(held.session.renew()).await?;
+        }
+        let (lock, step) = {
+            let mut state = file.state();
+            if !is_unlock && state.locks.0.len() >= MOST_LOCKS {
+                let text =
+                    format!("a file can have at most {MOST_LOCKS} locks: release some first");
+                return Err(Error::new(Code::QuotaExceeded, text));
+            }
+            state.last = (on.id, on.serial);
+            let lock = request.on(state.file.clone());
+            let step = state.plan(&lock, held.session.epoch(), Instant::now());
+            (lock, step)
+        };
+        let locked = match step {
+            Step::Refuse(conflict) => return Ok(Locked::Refused(conflict)),
+            Step::Lost if !is_unlock => return Err(lost_lock()),
+            Step::Lost => Box::pin(self.give_up_lost(&file, on, &lock)).await,
+            Step::Grant if is_unlock || lock.file.dir == LOCAL => {
+                Ok(Locked::Granted(Outdated::Nothing))
+            }
+            Step::Grant => self.follow_own(&file, on).await.map(Locked::Granted),
+            Step::Take if held.may_take() => Box::pin(self.take(&file, on, &lock)).await,
+            Step::Take | Step::Ask => Box::pin(self.ask(&file, on, &lock)).await,
+        };
+        let locked = match locked {
+            Err(error) if error.code == Code::Unsupported => {
+                // Its mount has local locks.
+                self.rename_locks(&file, nameless(LOCAL, on.serial));
+                file.state().may_be_taken = false;
+                Locked::Granted(Outdated::Nothing)
+            }
+            locked => locked?,
+        };
+        if let Locked::Granted(_) = locked {
+            self.record(&file, &lock);
+        }
+        Ok(locked)
+    }
+
+    /// Asks for a lock of the node that covers `lock`, or else for that itself.
+    async fn take(&self, file: &HeldFile, on: Lockable, lock: &Lock) -> Result<Locked> {
+        let held = self.held()?;
+        // Of the nodes that create one name, only one may go on with its own file.
+        let is_new = self.drafts.get(on.id).is_some_and(|it| it.ino() == Ino(0));
+        let is_indivisible = guards_memory(&lock.file, lock.family);
+        let kind = if is_new || is_indivisible {
+            LockKind::Exclusive
+        } else {
+            lock.kind
+        };
+        let whole = Lock::of_node(lock.file.clone(), lock.family, kind);
+        file.state().may_be_taken = true;
+        held.taking.notify_one();
+        let conflict = if is_indivisible {
+            insist(&whole, |lock| held.session.set_lock(lock)).await?
+        } else {
+            held.session.set_lock(whole).await?
+        };
+        if conflict.is_some() {
+            return self.ask(file, on, lock).await;
+        }
+        self.note_grant(file)?;
+        let outdated = self.follow_others(file, on).await?;
+        file.state().covered = Some(kind);
+        Ok(Locked::Granted(outdated))
+    }
+
+    /// Has the masters decide on a request. What was written is published before an exclusive lock is given up.
+    async fn ask(&self, file: &HeldFile, on: Lockable, lock: &Lock) -> Result<Locked> {
+        let (held, is_unlock) = (self.held()?, lock.kind == LockKind::Unlock);
+        if file.state().may_be_taken {
+            self.hand_over(file).await?;
+        }
+        let lock = &Lock {
+            file: file.state().file.clone(),
+            ..lock.clone()
+        };
+        if file.state().gives_up_exclusive(lock) {
+            self.publish_locked(file, [lock.pid].into()).await?;
+        }
+        let answer = insist(lock, |lock| held.session.set_lock(lock)).await;
+        let granted = match answer {
+            Ok(Some(conflict)) => {
+                file.state().share(Instant::now());
+                // The `close` of a file that was created here must not replace that of the holder.
+                if self.drafts.get(on.id).is_some_and(|it| it.ino() == Ino(0)) {
+                    self.follow_others(file, on).await?;
+                }
+                return Ok(Locked::Refused(conflict));
+            }
+            Err(error) if is_unlock || !error.code.is_transient() => return Err(error),
+            Ok(None) if is_unlock => return Ok(Locked::Granted(Outdated::Nothing)),
+            answer => answer.and_then(|_| self.note_grant(file)),
+        };
+        let outdated = async {
+            granted?;
+            self.follow_others(file, on).await
+        }
+        .await;
+        if outdated.is_err() {
+            // The masters may have it, so it must be released when the file is closed.
+            self.record(file, lock);
+        }
+        outdated.map(Locked::Granted)
+    }
+
+    /// Fails if the session has expired since the file got its other locks.
+    fn note_grant(&self, file: &HeldFile) -> Result<()> {
+        let (epoch, mut state) = (Some(self.held()?.session.epoch()), file.state());
+        if state.is_locked() && state.epoch != epoch {
             return Err(lost_lock());
         }
-        if !lost.is_empty() {
-            self.discard(draft, related).await?;
-            held.record(&lock, held.session.epoch());
-            return granted(true);
-        }
-        if is_local || (is_unlock && own.is_empty()) {
-            return granted(false);
-        }
-        let is_given_up =
-            |own: &Lock| own.kind == LockKind::Exclusive && own.range.overlaps(lock.range);
-        if lock.kind != LockKind::Exclusive && own.iter().any(is_given_up) {
-            held.check(lock.file.dir)?;
-            self.commit_around(draft, related).await?;
-        }
-        let is_first = held.on(&lock.file).is_empty();
-        let epoch = held.session.epoch();
-        match held.session.set_lock(lock.clone()).await {
-            Ok(Some(conflict)) => return Ok(Locked::Refused(conflict)),
-            // Locks that the owner had are lost, and so is this one with them.
-            Ok(None) if !own.is_empty() => held.record(&lock, epoch),
-            Ok(None) => held.record(&lock, held.session.epoch()),
-            Err(error) => {
-                // It may have been granted, and must be released when the file is closed.
-                if error.code.is_transient() && !is_unlock {
-                    held.record(&lock, epoch);
-                }
-                return Err(error);
-            }
-        }
-        if is_unlock {
-            return granted(false);
-        }
-        held.check(lock.file.dir)?;
-        self.namespace().catch_up().await?;
-        granted(self.revalidate(draft, is_first, false).await? || is_first)
-    }
-
-    fn around(&self, draft: &Draft) -> Vec<Arc<Draft>> {
-        let shown = draft.place().map(|(dir, _)| self.drafts.written_in(dir));
-        let shown = shown.into_iter().flatten().map(|(_, other)| other);
-        shown.filter(|other| other.id != draft.id).collect()
-    }
-
-    async fn commit_around(&self, draft: &Arc<Draft>, related: &[DraftId]) -> Result<()> {
-        for other in self.around(draft).iter().chain([draft]) {
-            let committed = if other.id == draft.id || related.contains(&other.id) {
-                self.commit_now(other).await
-            } else if other.is_dirty() {
-                other.change(Changing::persist_dirty).await
-            } else {
-                continue;
-            };
-            // After a conflict, both versions are published.
-            if other.is_changed() {
-                committed?;
-            }
-        }
+        state.epoch = epoch;
         Ok(())
     }
 
-    /// Drops what was written under a lost lock and never saved.
-    async fn discard(&self, draft: &Arc<Draft>, related: &[DraftId]) -> Result<()> {
-        self.namespace().catch_up().await?;
-        for other in self.around(draft).iter().chain([draft]) {
-            if other.id == draft.id || related.contains(&other.id) {
-                self.revalidate(other, true, true).await?;
-            }
-        }
-        Ok(())
+    async fn give_up_lost(&self, file: &HeldFile, on: Lockable, unlock: &Lock) -> Result<Locked> {
+        // The masters may have granted a part of it again.
+        self.held()?.session.set_lock(unlock.clone()).await?;
+        self.discard_locked(file, unlock.pid).await?;
+        let ino = self.drafts.get(on.id).map_or(on.ino, |draft| draft.ino());
+        Ok(Locked::Granted(Outdated::Content(ino)))
     }
 
-    /// Moves an unchanged draft on to the latest version; returns whether that is another one.
-    pub async fn revalidate_draft(&self, id: DraftId) -> Result<bool> {
-        self.revalidate(&self.draft(id)?, true, false).await
+    fn record(&self, file: &HeldFile, lock: &Lock) {
+        let mut state = file.state();
+        if state.covered.is_some()
+            && state.gives_up_exclusive(lock)
+            && !state.writers.contains(&lock.pid)
+        {
+            let mut writers = std::mem::take(&mut state.writers);
+            // The front end has locks of its own.
+            drop(state);
+            writers.retain(|process| !self.context.written_by(*process).is_empty());
+            writers.insert(lock.pid);
+            state = file.state();
+            state.writers = writers;
+        }
+        let mut locks = state.locks.clone();
+        locks.set(&Lock {
+            file: state.file.clone(),
+            ..lock.clone()
+        });
+        drop(state);
+        self.replace_locks(file, &locks);
     }
 
-    /// Moves a draft on to the version that has its name; returns whether that is another one. `asks_store`: a lost node may
-    /// have uploaded one that the masters do not know. `discards`: changes that are not dirty do not stand in the way.
-    async fn revalidate(
-        &self,
-        draft: &Arc<Draft>,
-        asks_store: bool,
-        discards: bool,
-    ) -> Result<bool> {
-        let Some((dir, name)) = draft.place() else {
-            return Ok(false);
-        };
-        let own = draft.attr();
-        let found = self.vfs().lookup(dir, &name).await?.value;
-        let found = found.filter(|found| is_version_of(&own, found));
-        let ino = found.map_or(own.ino, |found| found.ino);
-        if ino == Ino(0) || (ino == own.ino && !asks_store) {
-            return Ok(false);
-        }
-        let record = match self.locate(ino).await {
-            // It was removed.
-            Err(error) if error.code == Code::Stale => return Ok(false),
-            located => located?,
-        };
-        Ok(draft
-            .in_turn(|it| async move { it.refresh(record, discards).await })
-            .await)
+    pub(super) fn rename_locks(&self, file: &HeldFile, to: LockedFile) {
+        let locks = file.state().locks_on(&to);
+        file.state().file = to;
+        self.replace_locks(file, &locks);
     }
 
-    /// Continues with the locks and claims of a predecessor, whose drafts were resumed. `locked`: those that had locks.
-    pub async fn resume_locks(&self, locked: &[DraftId]) -> Result<()> {
-        let held = self.held()?;
-        let left = held.session.resume().await?;
-        for lock in &left.locks {
-            held.record(lock, held.session.epoch());
+    /// The caller has the turn of the file.
+    pub(super) fn replace_locks(&self, file: &HeldFile, locks: &LockSet) {
+        let before = std::mem::replace(&mut file.state().locks, locks.clone());
+        if before == *locks {
+            return;
         }
-        for draft in locked.iter().filter_map(|id| self.drafts.get(*id)) {
-            let file = locked_file(&draft, true);
-            if file.dir != LOCAL && held.on(&file).is_empty() {
-                let request = LockRequest {
-                    owner: ANYBODY,
-                    family: LockFamily::Posix,
-                    range: LockRange::WHOLE,
-                    kind: LockKind::Exclusive,
-                    pid: 0,
-                };
-                held.record_lost(&request.on(file));
-            }
+        if let Some(observer) = self.context.observer() {
+            observer.locks_changed(&before, locks);
         }
-        for place in left.claims {
-            if self.drafts.at(place.0, &place.1).is_none() {
-                self.context.unclaim(&place).await;
-            }
+        if let Ok(held) = self.held() {
+            held.changed.notify_waiters();
         }
-        Ok(())
     }
 }

@@ -47,6 +47,7 @@
 //! |---|---|
 //! | the kernel's locks of directories, and its one lock of renames between them | a call of a program is under way |
 //! | the FUSE host's lock of a name | it is renamed or removed, or its file is opened for writing |
+//! | a lock owner, then a locked file | a request for a lock is handled, or the file is handed over |
 //! | the opening of an id | a writer opens the file, or saves it at its end |
 //! | a request for a write lease | a draft is on its way into the directory |
 //! | `turn` of a draft | it is committed or copied, or its name changes |
@@ -61,6 +62,7 @@
 //! A *recall* goes against this order. A change of a directory waits at the leader until other volumes have stopped
 //! publishing there. Their answer needs requests for leases and turns, but no lock of a kernel. The leader ends each recall
 //! after five seconds, which frees the turns that it kept, and the caller asks again. It does the same with a wait for rows.
+//! A request for a lock waits as long for another node to hand a file over, and hands its own over before that.
 //!
 //! `tests/writing` runs two volumes under these locks, and requires that every call returns.
 //!
@@ -73,6 +75,7 @@
 mod attributes;
 mod descriptors;
 mod files;
+mod hand_over;
 mod holder;
 mod live;
 mod locks;
@@ -88,12 +91,13 @@ mod rename;
 mod shared;
 mod strays;
 mod ties;
+mod under_locks;
 mod whole;
 mod writer;
 
 pub use attributes::Target;
 pub use files::{NewFile, Start};
-pub use locks::{LockRequest, Locked};
+pub use locks::{LockRequest, Lockable, Locked, Outdated};
 pub use names::Entry;
 pub use quota::Space;
 pub use reader::Reader;

@@ -278,7 +278,7 @@ impl Volume {
 
     /// Removes a file. Those who have it open keep it. `seen`: what the caller has read under the name.
     pub async fn remove(&self, (parent, name): Place, seen: Option<Seen>) -> Result<()> {
-        self.context.check_locks(parent)?;
+        self.context.await_locks(parent).await?;
         let file = self.named(parent, &name).await?;
         let remove = Op::Remove {
             parent,
@@ -404,7 +404,7 @@ impl Volume {
             );
             return Err(Error::new(Code::Unsupported, text));
         }
-        self.context.check_locks(parent)?;
+        self.context.await_locks(parent).await?;
         let mut attr = self.attr(target).await?.value;
         self.quotas.charge_key(at, attr.size, attr.size).await?;
         // First, because it ends when it is uploaded.

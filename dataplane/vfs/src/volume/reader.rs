@@ -25,6 +25,11 @@ impl Volume {
         Ok(Reader(Source::Published(file)))
     }
 
+    /// The serial number of a draft.
+    pub fn draft_serial(&self, id: DraftId) -> Option<Ino> {
+        Some(self.drafts.get(id)?.serial())
+    }
+
     /// Opens a draft, which lasts at least as long as the result.
     pub fn open_draft(&self, id: DraftId) -> Option<Reader> {
         let draft = self.drafts.join(id, Role::Reader)?;
@@ -91,7 +96,7 @@ impl Volume {
 
     async fn try_save(&self, draft: Changing<'_>, durability: Durability) -> Result<()> {
         if draft.is_changed() {
-            draft.check_locks()?;
+            draft.await_locks().await?;
         }
         if draft.save_dirty(durability).await {
             if durability == Durability::Crash || draft.rules().save == Save::AtOnce {

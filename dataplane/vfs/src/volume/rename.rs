@@ -51,8 +51,8 @@ impl Volume {
         seen: Option<Seen>,
         seen_source: Option<Seen>,
     ) -> Result<()> {
-        self.context.check_locks(from.0)?;
-        self.context.check_locks(to.0)?;
+        self.context.await_locks(from.0).await?;
+        self.context.await_locks(to.0).await?;
         let moved = self.named(from.0, &from.1).await?;
         let replaced = self.named(to.0, &to.1).await?;
         let rename = Op::Rename {

@@ -10,12 +10,8 @@ use forebay_client::LockSession;
 use forebay_concurrency::Locks;
 use forebay_types::{Ino, MountId};
 use parking_lot::Mutex;
-use quick_cache::sync::Cache;
 use std::sync::{Arc, Weak, atomic::AtomicU64};
 use tokio::runtime::Handle;
-
-/// Mounts whose options are remembered.
-const MOUNTS: usize = 256;
 
 /// The tree as one front end sees and changes it; see the [module](super). Cheap to clone.
 #[derive(Clone)]
@@ -32,8 +28,6 @@ pub struct Volume {
     pub(super) last_created: Arc<Mutex<Option<(Ino, MountId)>>>,
     /// Held while a request of a lock owner is handled.
     pub(super) owners: Arc<Locks<u64>>,
-    /// Whether a mount has `locks=cluster`.
-    pub(super) cluster_locks: Arc<Cache<MountId, bool>>,
 }
 
 impl Volume {
@@ -64,7 +58,6 @@ impl Volume {
             last_created: Arc::default(),
             holder: Arc::new(Holder::new(None)),
             owners: Arc::default(),
-            cluster_locks: Arc::new(Cache::new(MOUNTS)),
         }
     }
 
@@ -85,8 +78,13 @@ impl Volume {
         self.vfs().namespace()
     }
 
-    /// Publishes files that stay open, and holds the write leases. Never ends.
+    /// Publishes files that stay open, holds the write leases, and hands locked files over. Never ends.
     pub async fn run(&self) {
-        tokio::join!(self.publish_in_time(), self.hold_leases(), self.save_live());
+        tokio::join!(
+            self.publish_in_time(),
+            self.hold_leases(),
+            self.save_live(),
+            self.hand_over_in_time()
+        );
     }
 }

@@ -6,9 +6,9 @@ use forebay_client::Result;
 use forebay_types::{Attr, Ino, Name};
 use std::sync::Arc;
 
-/// Whether a file may be a later version of `own`. One that a comparison has found has no number of its own yet.
-pub(super) fn is_version_of(own: &Attr, found: &Attr) -> bool {
-    [own.serial, found.ino].contains(&found.serial)
+/// Whether a file may be a later version of that with a serial number. One that a comparison has found has no number of its own yet.
+pub(super) fn is_version_of(serial: Ino, found: &Attr) -> bool {
+    [serial, found.ino].contains(&found.serial)
 }
 
 impl Volume {
@@ -53,7 +53,11 @@ impl Volume {
     /// If that fails, they end up at the old name.
     pub(super) async fn carry_superseded(&self, renames: &[(&Place, &Place)]) {
         let drafts = renames.iter().flat_map(|(from, to)| {
-            let drafts = self.drafts.superseded_at(from).into_iter();
+            let drafts = self
+                .drafts
+                .all_at(from)
+                .into_iter()
+                .filter(|it| !it.has_name());
             drafts.map(move |draft| (draft, *to))
         });
         let drafts: Vec<_> = drafts.collect();
@@ -84,13 +88,10 @@ impl Volume {
         if !is_meant || !draft.is_idle() {
             return Ok(());
         }
-        if let Some(found) = found {
-            // A cluster lock moves the draft on to that version.
-            let is_kept = found.ino == own.ino
-                || is_version_of(&own, &found) && self.has_cluster_locks(&draft, dir).await?;
-            if is_kept || draft.adopt_twin((dir, name.clone()), found).await? {
-                return Ok(());
-            }
+        if let Some(found) = found
+            && (found.ino == own.ino || draft.adopt_twin((dir, name.clone()), found).await?)
+        {
+            return Ok(());
         }
         draft.supersede();
         Ok(())

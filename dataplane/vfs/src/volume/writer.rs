@@ -67,6 +67,11 @@ impl Writer {
         }
     }
 
+    /// The size of the file, unless it is written from start to end.
+    pub fn size(&self) -> Option<u64> {
+        Some(self.draft().ok()?.attr().size)
+    }
+
     /// Writes at an offset. `QuotaExceeded`, `TooLarge`, `NoSpace`: the file cannot grow that far.
     pub async fn write(&self, offset: u64, bytes: &[u8]) -> Result<()> {
         let draft = match &self.sink {
@@ -82,7 +87,7 @@ impl Writer {
                 return Ok(());
             }
         };
-        draft.check_locks()?;
+        draft.await_locks().await?;
         let end = offset.saturating_add(bytes.len() as u64);
         self.volume.quotas.charge(draft, end).await?;
         draft
@@ -132,7 +137,7 @@ impl Writer {
     /// Cuts the file, or extends it with zeros.
     pub async fn resize(&self, size: u64) -> Result<()> {
         let draft = self.draft()?;
-        draft.check_locks()?;
+        draft.await_locks().await?;
         self.volume.quotas.charge(draft, size).await?;
         draft.change(|it| passing_on(it, it.resize(size))).await
     }
@@ -140,7 +145,7 @@ impl Writer {
     /// Allocates or zeroes a range, as `fallocate(2)` does.
     pub async fn allocate(&self, mode: FallocateFlags, range: Range<u64>) -> Result<()> {
         let draft = self.draft()?;
-        draft.check_locks()?;
+        draft.await_locks().await?;
         if !mode.contains(FallocateFlags::KEEP_SIZE) {
             self.volume.quotas.charge(draft, range.end).await?;
         }
@@ -193,7 +198,7 @@ impl Writer {
                     .await;
             }
         };
-        draft.check_locks()?;
+        draft.await_locks().await?;
         self.volume.commit_now(draft).await?;
         draft.change(Changing::await_store).await?;
         Ok(None)

@@ -1,11 +1,10 @@
-//! Locks across nodes, with `locks=cluster`.
+//! Locks across nodes, with the default options.
 
 use super::{
     one_winner::two_programs, program::Program, write_back::RECOVERY, writing::volume_at, *,
 };
 use forebay_testkit::process::wait_for_end;
 
-const CLUSTER: [(&str, &str); 1] = [("locks", "cluster")];
 const OPEN: &str = "from fcntl import *; fd = os.open('file', os.O_RDWR | os.O_CREAT)";
 
 fn answer(program: &mut Program, line: &str) -> String {
@@ -17,7 +16,7 @@ fn answer(program: &mut Program, line: &str) -> String {
 fn a_lock_excludes_other_nodes_and_shows_their_writes() {
     for mode in ["through", "back"] {
         let node = Node::in_cluster(1, 2);
-        let [mut one, mut other] = two_programs(&node, mode, &CLUSTER);
+        let [mut one, mut other] = two_programs(&node, mode, &[]);
         one.run(OPEN);
         other.run(OPEN);
         for (lock, first, second) in [("flock", "a", "bb"), ("lockf", "ccc", "dddd")] {
@@ -53,13 +52,81 @@ fn a_lock_excludes_other_nodes_and_shows_their_writes() {
 }
 
 #[test]
+fn nodes_that_create_and_empty_a_lock_file_and_append_under_it_lose_nothing() {
+    const TURNS: &str = "for turn in range(10): \
+        lock = open('lock', 'w'); flock(lock, LOCK_EX); \
+        write('count', b'%d' % (int(open('count').read()) + 1)); lock.close(); \
+        flock(log, LOCK_EX); log.write(b'line'); flock(log, LOCK_UN)";
+    for mode in ["through", "back"] {
+        let node = Node::in_cluster(1, 2);
+        let mut programs = two_programs(&node, mode, &[]);
+        programs[0].run("write('count', b'0')");
+        for line in [
+            "from fcntl import *; log = open('log', 'ab', 0)",
+            TURNS,
+            "log.close()",
+            "assert (open('count').read(), open('log').read()) == ('20', 'line' * 20)",
+            "assert sorted(os.listdir()) == ['count', 'lock', 'log'], os.listdir()",
+        ] {
+            programs.iter_mut().for_each(|it| it.send(line));
+            let answers = programs.each_ref().map(|it| it.answer().unwrap());
+            assert_eq!(answers, ["ok"; 2], "{mode}: {line}");
+        }
+        programs.into_iter().for_each(Program::end);
+        node.await_clean();
+    }
+}
+
+#[test]
+fn a_file_that_has_taken_the_name_of_a_locked_one_is_free() {
+    let node = Node::in_cluster(1, 2);
+    let [mut one, mut other] = two_programs(&node, "back", &[]);
+    one.run(&format!(
+        "{OPEN}; flock(fd, LOCK_EX); os.rename('file', 'first')"
+    ));
+    one.run(&format!(
+        "{OPEN}; flock(fd, LOCK_EX | LOCK_NB); os.rename('file', 'second')"
+    ));
+    other.run(&format!("{OPEN}; flock(fd, LOCK_EX | LOCK_NB)"));
+    for name in ["first", "second"] {
+        let lock = format!("flock(open('{name}'), LOCK_SH | LOCK_NB)");
+        assert_eq!(answer(&mut other, &lock), "EAGAIN");
+    }
+    one.end();
+    other.end();
+    node.await_clean();
+}
+
+#[test]
+fn flock_excludes_snapshot_readers_and_local_locks_exclude_no_other_node() {
+    for (option, expected) in [
+        (("readers", "snapshot"), "EAGAIN"),
+        (("locks", "local"), "ok"),
+    ] {
+        let node = Node::in_cluster(1, 2);
+        node.world.put_bytes("x/file", b"old");
+        let [mut one, mut other] = two_programs(&node, "through", &[option]);
+        let lock = "from fcntl import *; file = open('file'); flock(file, LOCK_EX | LOCK_NB)";
+        one.run(lock);
+        assert_eq!(answer(&mut other, lock), expected);
+        one.run("file.close()");
+        other.run("flock(file, LOCK_EX)");
+        one.end();
+        other.end();
+    }
+}
+
+#[test]
 fn the_next_fuse_host_keeps_the_locks() {
     let mut node = Node::in_cluster(1, 2);
-    let [mut one, mut other] = two_programs(&node, "back", &CLUSTER);
+    let [mut one, mut other] = two_programs(&node, "back", &[]);
     one.run(&format!("{OPEN}; lockf(fd, LOCK_EX); os.write(fd, b'a')"));
     other.run(OPEN);
-    node.replace_host(true);
-    assert_eq!(answer(&mut other, "lockf(fd, LOCK_SH | LOCK_NB)"), "EAGAIN");
+    // First the node has taken the file, and then the masters have the lock of the program.
+    for _ in 0..2 {
+        node.replace_host(true);
+        assert_eq!(answer(&mut other, "lockf(fd, LOCK_SH | LOCK_NB)"), "EAGAIN");
+    }
     one.run("os.write(fd, b'b'); lockf(fd, LOCK_UN)");
     other.run("lockf(fd, LOCK_SH); assert os.read(fd, 9) == b'ab'");
     one.end();
@@ -70,8 +137,7 @@ fn the_next_fuse_host_keeps_the_locks() {
 fn a_silent_node_loses_its_locks_and_cannot_write() {
     let node = Node::in_cluster(1, 2);
     let secret = &node.world.credentials.secret_key;
-    node.mount_with("/ns/x", "x", secret, "back", &CLUSTER)
-        .unwrap();
+    node.mount_with("/ns/x", "x", secret, "back", &[]).unwrap();
     node.await_workers();
     let mut silent = Program::start(&node.attach(&volume_at(&node, 0)).unwrap());
     // The other node has a FUSE host of its own.
@@ -123,7 +189,7 @@ fn a_silent_node_loses_its_locks_and_cannot_write() {
 }
 
 #[test]
-fn changes_wait_for_a_master_but_not_beyond_their_lock() {
+fn a_lock_outlasts_an_outage_of_the_masters_and_changes_under_it_wait() {
     let node = Node::in_cluster(1, 2);
     let secret = &node.world.credentials.secret_key;
     for key in [
@@ -136,7 +202,7 @@ fn changes_wait_for_a_master_but_not_beyond_their_lock() {
     ] {
         node.world.put_bytes(&format!("x/{key}"), b"old");
     }
-    node.mount_with("/ns/x", "x", secret, "through", &CLUSTER)
+    node.mount_with("/ns/x", "x", secret, "through", &[])
         .unwrap();
     node.await_workers();
     let at = node.attach(&volume_at(&node, 0)).unwrap();
@@ -164,8 +230,9 @@ fn changes_wait_for_a_master_but_not_beyond_their_lock() {
     for (program, change) in others.iter_mut().zip(changes) {
         program.send(change);
     }
+    holder.send("os.remove('journal'); os.write(fd, b'new'); os.fsync(fd); lockf(fd, LOCK_UN)");
     // The lock counts for about 20 s more.
-    let locked = answer(&mut holder, "os.remove('journal')");
+    assert_eq!(holder.answer_within(Duration::from_secs(22)), None);
     let _master = node.restart(master);
 
     assert_eq!(
@@ -174,12 +241,13 @@ fn changes_wait_for_a_master_but_not_beyond_their_lock() {
         "{}",
         node.process.stderr()
     );
-    assert_eq!(locked, "EIO");
-    assert_eq!(["a/old", "b/old"].map(|key| node.object(key)), [None, None]);
+    assert_eq!(holder.answer().unwrap(), "ok");
+    let removed = ["a/old", "b/old", "locked/journal"];
+    assert_eq!(removed.map(|key| node.object(key)), [None, None, None]);
     for (key, content) in [
         ("a/new", b"old"),
         ("c/old", b"new"),
-        ("locked/journal", b"old"),
+        ("locked/file", b"new"),
     ] {
         node.await_object(key, content);
     }

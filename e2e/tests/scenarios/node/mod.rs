@@ -5,6 +5,7 @@ mod close_to_open;
 mod cluster_locks;
 mod costs;
 mod crash_matrix;
+mod databases;
 mod declined;
 mod deltas;
 mod healing;

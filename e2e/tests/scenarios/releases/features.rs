@@ -115,7 +115,7 @@ fn world_with_objects() -> World {
     let world = World::new();
     world.put("cached/file", 1, CACHED_BYTES);
     world.put_bytes("locked/file", b"locked");
-    // Beside a mount with `locks=cluster`, creating this file would wait for the store.
+    // In the releases, creating this file beside a mount with `locks=cluster` would wait for the store.
     world.put_bytes("back/dirty", b"outdated");
     for marker in ["moving/", "old/"] {
         world.put_bytes(marker, b"");

@@ -40,7 +40,9 @@ pub(super) fn leased_stat(fs: &Fs<BackingFile>, attr: &Attr, valid: Duration) ->
 pub(super) fn fail(fs: &Fs<BackingFile>, op: Op, failure: &Failure, reply: Reply) {
     fs.metrics.failed(failure.errno);
     // A store may refuse a rename or a deletion although it allows writes, and only the message says why.
-    if failure.errno == libc::EIO || failure.errno == libc::EACCES && matches!(op, Op::Other) {
+    if [libc::EIO, libc::ENOLCK].contains(&failure.errno)
+        || failure.errno == libc::EACCES && matches!(op, Op::Other)
+    {
         tracing::warn!(?op, %failure, "request failed");
     } else {
         tracing::debug!(?op, %failure, errno = failure.errno, "request failed");

@@ -124,9 +124,10 @@ fn try_splice(
 }
 
 impl Adapter {
-    /// Saves the request of a reader's `close`, unless that releases locks. Kernels before 5.16 send it anyway.
-    fn no_flush(&self) -> u32 {
-        let is_needed = features::are_off() || self.fs.has_cluster_locks();
+    /// Saves the request of a reader's `close`, unless that may release locks. Kernels before 5.16 send it anyway. The
+    /// first locks on a file end when the kernel releases it, a moment later.
+    fn no_flush(&self, node: Ino) -> u32 {
+        let is_needed = features::are_off() || self.fs.is_used_with_locks(node);
         flag_if(!is_needed, fopen::NOFLUSH)
     }
 
@@ -192,7 +193,7 @@ impl Adapter {
             handle(request.id, writer, false),
             self.past_page_cache(flags),
         );
-        let quiet = flag_if(writer.is_none(), self.no_flush());
+        let quiet = flag_if(writer.is_none(), self.no_flush(node));
         self.serve(Op::Open, request, async move {
             if let Err(failure) = fs.check_path(request.thread, node).await {
                 if writer.is_some() {
@@ -236,7 +237,7 @@ impl Adapter {
         let (fs, device) = (self.fs.clone(), self.device.clone());
         let how = (
             handle(request.id, None, false),
-            self.no_flush(),
+            self.no_flush(request.ino),
             self.past_page_cache(flags),
         );
         let marker = self.array_markers.get(&request.ino);
@@ -281,15 +282,20 @@ impl Adapter {
         if write.io_flags & WRITE_CACHE != 0 {
             fs.save_at_release(ino, None);
         }
+        let is_append = OFlags::from_bits_retain(write.flags).contains(OFlags::APPEND)
+            && write.io_flags & WRITE_CACHE == 0
+            && !request.id.is_repeated();
+        let end = is_append.then(|| fs.end_for_append(ino, &writer));
+        let offset = end.flatten().unwrap_or(write.offset);
         // To copy the data takes longer than to write it.
         let attempt = writer
-            .try_write(write.offset, bytes)
+            .try_write(offset, bytes)
             .ok_or_else(|| bytes.to_vec());
         self.serve_since(started, Op::Write, request, async move {
             let written = async {
                 match attempt {
                     Ok(written) => written.await?,
-                    Err(bytes) => writer.write(write.offset, &bytes).await?,
+                    Err(bytes) => writer.write(offset, &bytes).await?,
                 }
                 if write.io_flags & WRITE_KILL_SUIDGID != 0 {
                     fs.clear_set_ids(ino).await?;
@@ -324,7 +330,7 @@ impl Adapter {
     pub(super) fn flush(&self, request: Request, flush: FlushIn, reply: Reply) {
         let (fs, mounter, node) = (self.fs.clone(), self.mounter.clone(), request.ino);
         let (opener, thread) = (writer(flush.fh), request.thread);
-        if opener.is_none() && !fs.has_cluster_locks() {
+        if opener.is_none() && !fs.has_locks() {
             return reply.ok();
         }
         let mount_point = self.mount_point.clone();
@@ -350,7 +356,7 @@ impl Adapter {
                 .await;
             answer(&fs, Op::Flush, saved.and(unlocked), reply);
         };
-        if self.fs.has_cluster_locks() {
+        if self.fs.is_used_with_locks(node) {
             // The locks of a program that is killed have to be released, too.
             return drop(self.waiting.spawn_on(flushed, &self.runtime));
         }
@@ -392,7 +398,7 @@ impl Adapter {
                     Err(_) => released.await,
                 }
             } else {
-                if has_flock {
+                if fs.has_locks() {
                     Box::pin(unlocked).await;
                 }
                 // In this order, a crash in between leaves the successor with one open too many, not one too few.

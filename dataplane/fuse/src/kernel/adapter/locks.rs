@@ -14,7 +14,7 @@ use crate::{
     metrics::Op,
 };
 use forebay_types::{Conflict, LockFamily, LockKind, LockRange};
-use forebay_vfs::LockRequest;
+use forebay_vfs::{LockRequest, Outdated};
 
 /// The last byte of a lock that has no end (`OFFSET_MAX` of the kernel).
 const END: u64 = i64::MAX as u64;
@@ -79,9 +79,11 @@ impl Adapter {
         self.serve(Op::Other, request, async move {
             let signal = interrupted(request.thread);
             match fs.lock(call, waits.then_some(signal)).await {
-                Ok(is_outdated) => {
-                    if fs.has_cluster_locks() {
-                        invalidations.flush(is_outdated.then_some(call.node)).await;
+                Ok(outdated) => {
+                    match outdated {
+                        Outdated::Nothing => {}
+                        Outdated::Names => invalidations.flush(None).await,
+                        Outdated::Content(_) => invalidations.flush(Some(call.node)).await,
                     }
                     reply.ok();
                 }
