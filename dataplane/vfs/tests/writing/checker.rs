@@ -1,9 +1,13 @@
 //! The promises of `SEMANTICS.md`, as rules for the history of one program. Pure.
 
-use crate::program::{Call, Caller, PRIVATE};
+use crate::program::{COUNTER, Call, Caller, PRIVATE};
 use forebay_client::Error;
 use forebay_types::Code;
-use std::{collections::BTreeMap, fmt, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    time::Duration,
+};
 
 /// Texts by their paths.
 pub(crate) type Files = BTreeMap<String, String>;
@@ -12,6 +16,8 @@ pub(crate) type Files = BTreeMap<String, String>;
 pub(crate) enum Outcome {
     Done,
     Read(String),
+    /// The size of the counter under the lock.
+    Counted(u64),
     /// It has changed nothing.
     Refused(Code),
     /// It may have taken effect, or still do so.
@@ -43,7 +49,7 @@ pub(crate) struct Event {
 impl Event {
     fn may_act_after(&self, moment: Duration) -> bool {
         match self.outcome {
-            Outcome::Done => self.ended >= moment,
+            Outcome::Done | Outcome::Counted(_) => self.ended >= moment,
             Outcome::Unknown(_) | Outcome::Hangs => true,
             Outcome::Read(_) | Outcome::Refused(_) => false,
         }
@@ -91,7 +97,10 @@ pub(crate) fn all_are_whole(history: &[Event], at_rest: &Files) -> Result<(), St
         _ => None,
     });
     let is_written = |text: &String| history.iter().any(|it| it.text() == Some(text));
-    let mut all = read.chain(at_rest.values());
+    let at_rest = at_rest
+        .iter()
+        .filter(|(path, _)| !path.starts_with(COUNTER));
+    let mut all = read.chain(at_rest.map(|(_, text)| text));
     match all.find(|text| !text.is_empty() && !is_written(text)) {
         Some(text) => Err(format!("nobody has written {text:?}")),
         None => Ok(()),
@@ -140,7 +149,7 @@ fn may_be_replaced(history: &[Event], name: &str, since: Duration, path: &[usize
     })
 }
 
-/// Rule 4: the private files of a thread behave as on a local disk. It holds while nothing is killed.
+/// Rule 4: the private files of a thread behave as on a local disk, also for a reader on the other node. It holds while nothing is killed.
 pub(crate) fn private_files_are_exact(history: &[Event], at_rest: &Files) -> Result<(), String> {
     let mut disk = Files::new();
     let missing = Outcome::Refused(Code::NotFound);
@@ -150,7 +159,7 @@ pub(crate) fn private_files_are_exact(history: &[Event], at_rest: &Files) -> Res
                 disk.insert(file.name.clone(), text.clone());
                 Some(Outcome::Done)
             }
-            Call::Read(file) if file.is_private() => {
+            Call::Read(file) | Call::ReadElsewhere(file) if file.is_private() => {
                 disk.get(&file.name).cloned().map(Outcome::Read)
             }
             Call::Remove(file) if file.is_private() => {
@@ -173,6 +182,26 @@ pub(crate) fn private_files_are_exact(history: &[Event], at_rest: &Files) -> Res
         return Err(format!("a disk would have {disk:?}, not {found:?}"));
     }
     Ok(())
+}
+
+/// Rule 6: each holder of a lock sees what all earlier ones have written. It holds while nothing is killed.
+pub(crate) fn locks_exclude(history: &[Event], at_rest: &Files) -> Result<(), String> {
+    let size = at_rest.get(COUNTER).map_or(0, |text| text.len() as u64);
+    let mut seen = BTreeSet::new();
+    for event in history {
+        if let Outcome::Counted(before) = event.outcome
+            && (!seen.insert(before) || before >= size)
+        {
+            return Err(format!("an increment is lost: {event}"));
+        }
+    }
+    match at_rest
+        .keys()
+        .find(|path| path.starts_with(COUNTER) && *path != COUNTER)
+    {
+        Some(copy) => Err(format!("a lock has not prevented {copy}")),
+        None => Ok(()),
+    }
 }
 
 #[cfg(test)]

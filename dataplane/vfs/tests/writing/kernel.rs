@@ -2,14 +2,17 @@
 
 use crate::{
     checker::{Files, Outcome},
-    program::{Call, File},
+    program::{COUNTER, Call, File},
 };
 use async_trait::async_trait;
 use forebay_client::{Error, LockSession, Result};
 use forebay_concurrency::Locks;
-use forebay_types::{Access, Code, FileKind, Ino, Name, strict::Walker};
+use forebay_types::{
+    Access, Code, FileKind, Ino, LockFamily, LockKind, LockRange, Name, strict::Walker,
+};
 use forebay_vfs::{
-    DraftId, Durability, Entry, Listed, NewFile, Observer, Place, Start, Vfs, Volume, Writer,
+    DraftId, Durability, Entry, Listed, LockRequest, Lockable, Locked, NewFile, Observer, Place,
+    Start, Vfs, Volume, Writer,
 };
 use parking_lot::Mutex;
 use std::{
@@ -115,12 +118,15 @@ impl Kernel {
                     open_for,
                     syncs,
                 } => {
-                    let writer = self.open_empty(&self.place(top, file).await?).await?;
+                    let (_, writer) = self
+                        .open(&self.place(top, file).await?, Start::Empty)
+                        .await?;
                     let written = write(writer, text, *open_for, *syncs).await;
                     return Ok(written
                         .map_or_else(|error| Outcome::from_doubt(&error), |()| Outcome::Done));
                 }
-                Call::Read(file) => {
+                Call::Count => return self.count(top).await,
+                Call::Read(file) | Call::ReadElsewhere(file) => {
                     let text = self.read(&self.place(top, file).await?).await?;
                     return Ok(Outcome::Read(text));
                 }
@@ -169,6 +175,7 @@ impl Kernel {
 
     /// The caller has the lock of the directory.
     async fn find(&self, (dir, name): &Place) -> Result<Option<Entry>> {
+        self.volume.follow_writers(|| Some(*dir)).await;
         Ok(self.volume.lookup_strictly(*dir, name).await?.value)
     }
 
@@ -196,11 +203,50 @@ impl Kernel {
         listing.await?.entries(0).collect()
     }
 
-    async fn open_empty(&self, place: &Place) -> Result<Writer> {
-        again_if_stale(|| self.try_open_empty(place)).await
+    async fn count(&self, top: Ino) -> Result<Outcome> {
+        let (node, writer) = self.open(&(top, name(COUNTER)), Start::Unfetched).await?;
+        let owner = fastrand::u64(..u64::MAX);
+        let flock = async |kind| loop {
+            let attr = self.volume.draft_attr(node).unwrap();
+            let on = Lockable {
+                id: node,
+                serial: attr.serial,
+                ino: attr.ino,
+                is_local: false,
+            };
+            let request = LockRequest {
+                owner,
+                family: LockFamily::Flock,
+                range: LockRange::WHOLE,
+                kind,
+                pid: 1,
+            };
+            match self.volume.lock(on, request).await? {
+                Locked::Granted(_) => return Result::Ok(()),
+                Locked::Refused(_) => sleep(Duration::from_millis(20)).await,
+            }
+        };
+        let counted = async {
+            flock(LockKind::Exclusive).await?;
+            let size = writer.size().unwrap();
+            writer.write(size, b"+").await.map(|()| size)
+        };
+        let counted = counted.await;
+        while flock(LockKind::Unlock).await.is_err() {
+            sleep(Duration::from_millis(100)).await;
+        }
+        let saved = writer.sync(Durability::Crash).await;
+        let _ = writer.close().await;
+        Ok(saved
+            .and(counted)
+            .map_or_else(|error| Outcome::from_doubt(&error), Outcome::Counted))
     }
 
-    async fn try_open_empty(&self, place: &Place) -> Result<Writer> {
+    async fn open(&self, place: &Place, start: Start) -> Result<(DraftId, Writer)> {
+        again_if_stale(|| self.try_open(place, start)).await
+    }
+
+    async fn try_open(&self, place: &Place, start: Start) -> Result<(DraftId, Writer)> {
         let dir = self.directories.take(place.0).await;
         let Some(entry) = self.find(place).await? else {
             let new = NewFile {
@@ -211,15 +257,15 @@ impl Kernel {
                 is_exclusive: false,
             };
             let node = self.nodes.lock().allocate();
-            return self.volume.create(node, new).await;
+            return Ok((node, self.volume.create(node, new).await?));
         };
         drop(dir);
         let node = self.nodes.lock().of(&entry);
         let find = || self.nodes.lock().inodes.get(&node).copied();
-        let edit = self.volume.edit(node, find, Start::Empty, None, |record| {
+        let edit = self.volume.edit(node, find, start, None, |record| {
             record.place.as_ref() == Some(place)
         });
-        edit.await
+        Ok((node, edit.await?))
     }
 
     async fn read(&self, place: &Place) -> Result<String> {

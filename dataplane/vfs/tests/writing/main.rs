@@ -27,7 +27,7 @@ async fn run(seeds: Range<u64>, limit: Duration) {
     let _ = log.with_ansi(false).with_thread_names(true).try_init();
     let started = Instant::now();
     let seeds = seeds.take_while(|_| started.elapsed() < limit);
-    let rounds = stream::iter(seeds).map(async |seed| {
+    let rounds = stream::iter(seeds).map(|seed| async move {
         let round = Round::of(seed);
         let trouble = format!(
             "{:?}, killed: {:?}, faults: {}",

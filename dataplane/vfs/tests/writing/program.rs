@@ -32,6 +32,8 @@ const CROWDED: Shape = Shape {
 
 /// Starts the paths that only one thread uses, and that no rename of a directory changes.
 pub(crate) const PRIVATE: &str = "private";
+/// The file that programs of both nodes lock. It starts the names of its conflict copies, too.
+pub(crate) const COUNTER: &str = "counter";
 pub(crate) const DIRECTORIES: [&str; 3] = ["p", "q", "r"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,6 +94,10 @@ pub(crate) enum Call {
         syncs: bool,
     },
     Read(File),
+    /// The same on the other node.
+    ReadElsewhere(File),
+    /// Opens or creates the [`COUNTER`], locks it, appends a byte, unlocks it and closes it.
+    Count,
     Remove(File),
     Rename(File, File),
     List(&'static str),
@@ -137,9 +143,22 @@ impl Round {
             victim: victim.map(|victim| (*victim, rng.usize(10..90))),
             faults: (rng.u8(..3) == 0).then(|| rng.u64(..)),
             programs: (0..shape.programs)
-                .map(|_| program(rng, mode, shape))
+                .map(|number| {
+                    let counters = (0..2).filter(|_| number % 8 == 0).map(counter);
+                    program(rng, mode, shape)
+                        .into_iter()
+                        .chain(counters)
+                        .collect()
+                })
                 .collect(),
         }
+    }
+}
+
+fn counter(node: usize) -> Thread {
+    Thread {
+        caller: Caller::Node(node),
+        calls: vec![(Duration::ZERO, Call::Count); 4],
     }
 }
 
@@ -157,7 +176,18 @@ fn program(rng: &mut Rng, mode: Mode, shape: Shape) -> Vec<Thread> {
             own: Vec::new(),
         };
         let calls = (0..shape.calls).map(|_| (author.pause(), author.call(caller)));
-        let calls = calls.collect();
+        let mut calls: Vec<_> = calls.collect();
+        // What a call has done to a private file shows on the other node at once.
+        for at in (0..calls.len()).rev() {
+            if let Call::Write { file, .. } | Call::Remove(file) | Call::Rename(_, file) =
+                &calls[at].1
+                && file.is_private()
+            {
+                let read = (Duration::ZERO, Call::ReadElsewhere(file.clone()));
+                calls.insert(at + 1, read.clone());
+                calls.insert(at, read);
+            }
+        }
         Thread { caller, calls }
     };
     callers.into_iter().enumerate().map(thread).collect()

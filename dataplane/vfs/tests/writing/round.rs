@@ -89,6 +89,7 @@ async fn check(run: &Run) -> Vec<String> {
         checker::none_is_lost(history, at_rest)?;
         if run.round.victim.is_none() {
             checker::private_files_are_exact(history, at_rest)?;
+            checker::locks_exclude(history, at_rest)?;
         }
         Ok(())
     })
@@ -152,6 +153,9 @@ impl Run {
 
     async fn call(&self, top: String, caller: Caller, call: &Call) -> Outcome {
         match (caller, call) {
+            (Caller::Node(node), Call::ReadElsewhere(_)) => {
+                self.cluster.nodes[1 - node].call(top, call.clone()).await
+            }
             (Caller::Node(node), _) => self.cluster.nodes[node].call(top, call.clone()).await,
             (Caller::Outside, Call::Write { file, text, .. }) => {
                 self.store.put(&format!("{top}/{file:?}"), text).await
