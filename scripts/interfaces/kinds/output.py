@@ -6,7 +6,7 @@ import signal
 import tempfile
 from collections import defaultdict
 from collections.abc import Callable, Iterator
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from http import HTTPStatus
 from http.client import HTTPConnection
 from pathlib import Path
@@ -26,6 +26,7 @@ WITHOUT_JSON = {"fs ahead", "fs cat", "quorum add", "quorum remove", "quorum tra
 NOT_RUN = {*WITHOUT_JSON, "quorum force"}
 # A command of the journal is shown with the names of its Rust types, which may change.
 OPAQUE = (".content.commands[].command",)
+BACK = ("write=back", "copies=1")
 TYPES = {
     bool: "boolean",
     dict: "object",
@@ -66,7 +67,7 @@ def extract(tree: Tree) -> Facts:
 def mount(cluster: Playground, name: str, *options: str) -> Path:
     """Mounts a new under store that has the directory `dir`, and returns the store."""
     store = cluster.directory / name
-    (store / "dir").mkdir(parents=True)
+    (store / "dir").mkdir(parents=True, exist_ok=True)
     flags = [f"--option={option}" for option in ("sync=never", *options)]
     cluster.run("fs mount", f"/{name}", f"file://{store}", *flags)
     return store
@@ -168,8 +169,8 @@ def jobs(cluster: Playground) -> None:
 
 
 def writing(cluster: Playground, fuse_config: str) -> None:
-    through = mount(cluster, "through", "write=through")
-    back = mount(cluster, "back", "write=back", "copies=1")
+    mount(cluster, "through", "write=through")
+    back = mount(cluster, "back", *BACK)
     cluster.run("fs mkdir", "/through/new")
     cluster.run("fs put", cluster.directory / "data/file", "/through/new/first")
     cluster.run("fs mv", "/through/new/first", "/through/new/second")
@@ -184,23 +185,23 @@ def writing(cluster: Playground, fuse_config: str) -> None:
         FOREBAY_WRITABLE="true",
         FOREBAY_HTTP="127.0.0.1:0",
     ):
-        for name in ("retried", "discarded"):
-            fail_upload(root / "through/dir" / name, through / "dir")
-            repair(through / "dir")
-        cluster.run_until("two unsent files", has_unsent_files, "fs problems", "/")
-        cluster.run("fs retry", "/through/dir/retried")
-        cluster.run("fs discard", "/through/dir/discarded")
-        fail_upload(root / "back/dir/dirty", back / "dir")
+        fail_uploads(root / "back/dir", ("retried", "discarded"), back / "dir")
         cluster.run_until("a dirty file", a_mount_has("dirty"), "report")
-        # The worker uploads the file before it stops.
+        cluster.run("fs flush", "/through")
+        # Dirty files become unsent ones when their mount goes.
+        cluster.run("fs unmount", "--force", "/back")
+        cluster.run_until("two unsent files", has_unsent_files, "fs problems", "/")
         repair(back / "dir")
+        mount(cluster, "back", *BACK)
+        cluster.run("fs retry", "/back/dir/retried")
+        cluster.run("fs discard", "/back/dir/discarded")
 
 
-def fail_upload(file: Path, directory_in_store: Path) -> None:
-    """Writes a file whose directory in the store is replaced by a file before it is closed."""
-    opened = file.open("wb", buffering=0)
-    with suppress(OSError), opened:
-        opened.write(b"content")
+def fail_uploads(directory: Path, names: tuple[str, ...], directory_in_store: Path) -> None:
+    """Writes files whose directory in the store is replaced by a file before they are closed."""
+    with suppress(OSError), ExitStack() as opened:
+        for name in names:
+            opened.enter_context((directory / name).open("wb", buffering=0)).write(b"content")
         directory_in_store.rmdir()
         directory_in_store.touch()
 
