@@ -17,7 +17,7 @@ use forebay_client::object::{EMPTY_ETAG, etag, etag_of};
 use forebay_meta::{Listed, Meta};
 use forebay_proto::v1::{KeyEntry, ListKeysRequest, ListKeysResponse};
 use forebay_types::{
-    Attr, FileKind, Ino, Name,
+    Attr, FileKind, Ino, KeyForm, Name,
     escape::{Unescaped, is_escaped, unescape},
     strict::Scope,
 };
@@ -100,13 +100,35 @@ impl StorePage {
         .concat()
     }
 
+    /// Whether the tree decides on the key of an object: it could show the file, or its store has yet to follow.
+    fn is_of_tree(meta: &Meta, asked: &ListKeysRequest, key: &[u8]) -> Result<bool> {
+        let below = key.strip_prefix(&asked.base[..]).unwrap_or_default();
+        let path = join(asked.path.to_vec(), below);
+        let at = Position::of(meta, &path)?;
+        let row = at.state.mount.map(|it| meta.outbox_row(it, &at.key()));
+        let is_hidden = at
+            .known(meta)?
+            .is_some_and(|it| it.kind == FileKind::Directory);
+        let is_path = KeyForm::of_path(&path) == KeyForm::Path && !is_escaped(below);
+        Ok(row.transpose()?.flatten().is_some() || is_path && !is_hidden)
+    }
+
     /// Adds the keys that are no paths to those of the tree.
-    fn add_odd_keys(&self, query: Query<'_>, entries: &mut Vec<KeyEntry>) {
+    fn add_odd_keys(
+        &self,
+        meta: &Meta,
+        asked: &ListKeysRequest,
+        query: Query<'_>,
+        entries: &mut Vec<KeyEntry>,
+    ) -> Result<()> {
         let odd = &self.compared.odd;
         let objects = odd.objects.iter().map(|object| (&object.key, Some(object)));
         let keys = objects.chain(odd.prefixes.iter().map(|prefix| (prefix, None)));
         for (key, object) in keys.filter(|(key, _)| str::from_utf8(key).is_ok()) {
             let mut key = self.shown(key);
+            if object.is_some() && StorePage::is_of_tree(meta, asked, &key)? {
+                continue;
+            }
             let cut = query.cut(&key);
             key.truncate(cut.unwrap_or(key.len()));
             let Err(at) = entries.binary_search_by(|it| it.key[..].cmp(&key)) else {
@@ -133,6 +155,7 @@ impl StorePage {
                 },
             );
         }
+        Ok(())
     }
 }
 
@@ -214,7 +237,7 @@ impl View<'_> {
             }
         }
         if let Some(page) = self.page {
-            page.add_odd_keys(query, &mut entries);
+            page.add_odd_keys(self.namespace.meta(), asked, query, &mut entries)?;
         }
         Ok(entries)
     }

@@ -4,9 +4,12 @@ use super::{Gateway, OPTIONS};
 use crate::{
     store::Store,
     world::{assert_same, eventually},
-    writing::PATIENCE,
+    writing::{BACK, PATIENCE},
 };
-use forebay_testkit::interrupt::Entered;
+use forebay_testkit::{
+    interrupt::Entered,
+    s3::{Effect, Fault, Op},
+};
 use std::{
     fs::{self, DirBuilder, Permissions},
     os::unix::fs::{DirBuilderExt as _, PermissionsExt as _},
@@ -73,4 +76,26 @@ fn private_files_and_directories_stay_private_when_a_client_replaces_objects() {
         gateway.process.terminate().unwrap();
         assert!(kept.is_ok());
     }
+}
+
+#[test]
+fn a_listing_lacks_removed_files_that_the_bucket_still_has() {
+    let store = Store::bucket(BACK);
+    let mount_point = store.world.mount_point();
+    let _entered = Entered::mount(&mount_point);
+    for key in ["box/a", "box/b", "box/c"] {
+        store.put(key, b"content");
+    }
+    let mut gateway = Gateway::start(store, &[mount_point.to_str().unwrap()]);
+    let denial = Fault::new(Effect::AccessDenied).on(Op::Delete);
+    let denied = gateway.store.world.server.inject(denial);
+    let listed = catch_unwind(AssertUnwindSafe(|| {
+        fs::remove_file(mount_point.join("box/a")).unwrap();
+        fs::remove_file(mount_point.join("box/c")).unwrap();
+        assert_eq!(gateway.list("box", &[]), ["b"]);
+        assert_eq!(gateway.store.keys().len(), 3);
+    }));
+    denied.lift();
+    gateway.process.terminate().unwrap();
+    assert!(listed.is_ok());
 }
