@@ -172,7 +172,7 @@ impl FuseHost {
             can_expire: capabilities & capability::HAS_EXPIRE_ONLY != 0,
         };
         let (invalidations, notifying) = invalidate::start(notified, inherited, ended.clone())?;
-        fs.start();
+        fs.start(invalidations.clone());
         follow_leases(&fs, shutdown);
         count_stale(&fs, shutdown);
         let adapter = Adapter {

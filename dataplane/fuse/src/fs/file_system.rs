@@ -35,7 +35,7 @@ use quick_cache::sync::Cache;
 use std::{
     collections::HashSet,
     fs::File,
-    sync::Arc,
+    sync::{Arc, atomic::AtomicBool},
     time::{Duration, Instant},
 };
 
@@ -67,6 +67,8 @@ pub struct Fs<B> {
 pub(super) struct Writing {
     pub(super) session: LockSession,
     pub(super) has_cluster_locks: bool,
+    /// It has none, although a new mount would.
+    pub(super) misses_cluster_locks: AtomicBool,
     has_snapshots: bool,
     pub(super) lockers: Mutex<HashSet<Locker>>,
     /// By node, the name and the serial number with which the kernel has looked it up last.
@@ -166,6 +168,7 @@ impl<B: Backing> Fs<B> {
         let writing = Writing {
             session,
             has_cluster_locks: settings.has_cluster_locks,
+            misses_cluster_locks: AtomicBool::new(false),
             has_snapshots: settings.has_snapshots,
             lockers: Mutex::default(),
             lookups: Cache::new(LOOKUPS),
@@ -182,7 +185,7 @@ impl<B: Backing> Fs<B> {
     }
 
     /// Whether the mounts at the root and below have locks that count on all nodes, and `readers=snapshot`. A missing root is reported later.
-    async fn sharing(&self) -> Result<[bool; 2]> {
+    pub(super) async fn sharing(&self) -> Result<[bool; 2]> {
         let Some(dir) = self.nearest_directory().await? else {
             return Ok([false; 2]);
         };

@@ -397,8 +397,8 @@ impl<B: Backing> Fs<B> {
     }
 
     /// Continues with the drafts of a predecessor. To be called once, before the first request.
-    pub(crate) fn start(&self) {
-        self.drafts.start();
+    pub(crate) fn start(&self, kernel: crate::kernel::invalidate::Invalidations) {
+        self.drafts.start(kernel);
     }
 
     /// The background work of a writable mount; never ends there. `is_known`: whether the kernel still has a node.
@@ -421,7 +421,7 @@ impl<B: Backing> Fs<B> {
                 .await;
             }
         };
-        tokio::join!(self.volume().run(), sweep);
+        tokio::join!(self.volume().run(), sweep, self.watch_local_locks());
     }
 
     /// Saves what is open and gives up all locks, before the mount ends.

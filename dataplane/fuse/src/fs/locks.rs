@@ -9,16 +9,21 @@ use crate::inodes::{Backing, is_mutable};
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use forebay_client::call::backoff;
 use forebay_types::{Code, Conflict, Ino, Lock, LockFamily, LockKind, LockRange};
-use forebay_vfs::{LockRequest, Lockable, Locked, Outdated};
-use std::{future::pending, pin::pin, time::Duration};
-use tokio::time::{Instant, sleep, sleep_until};
+use forebay_vfs::{LockRequest, Lockable, Locked, Observer as _, Outdated};
+use std::{future::pending, pin::pin, sync::atomic::Ordering::Relaxed, time::Duration};
+use tokio::time::{Instant, sleep};
 
 /// How often a program that waits for the lock of another node asks for it: at first …
 const FIRST_POLL: Duration = Duration::from_millis(5);
 /// … and after a while.
 const LAST_POLL: Duration = Duration::from_millis(200);
-/// How long a non-blocking `flock` waits anyway, because the kernel reports a `close` only after it has returned.
+/// How long a non-blocking `flock` waits anyway, because the kernel reports a `close` only after it has returned …
 const GRACE: Duration = Duration::from_millis(20);
+/// … and another node then has to tell the masters.
+const REMOTE_GRACE: Duration = Duration::from_millis(250);
+
+/// How often a mount with local locks asks whether it is still meant to have them.
+const RECHECK: Duration = Duration::from_secs(5);
 
 /// A request for a lock through an open file.
 #[derive(Clone, Copy, Debug)]
@@ -62,9 +67,39 @@ impl<B: Backing> Fs<B> {
         self.writing.as_ref().ok_or_else(none)
     }
 
+    /// Whether other mounts take locks that this one does not see. The kernel decides at mounting who keeps them.
+    pub(crate) fn misses_cluster_locks(&self) -> bool {
+        self.locking()
+            .is_ok_and(|it| it.misses_cluster_locks.load(Relaxed))
+    }
+
+    pub(super) async fn watch_local_locks(&self) {
+        while let Some(writing) = self.writing.as_ref().filter(|it| !it.has_cluster_locks) {
+            sleep(RECHECK).await;
+            if let Ok([are_enabled, _]) = self.sharing().await {
+                writing.misses_cluster_locks.store(are_enabled, Relaxed);
+            }
+        }
+    }
+
     /// Takes, changes or releases a lock. Fails with `EWOULDBLOCK` unless the caller `waits`, until that resolves. Returns
-    /// what the kernel has to forget.
+    /// the nodes whose content the kernel has to forget, if it has to catch up at all.
     pub(crate) async fn lock(
+        &self,
+        call: LockCall,
+        waits: Option<impl Future<Output = ()>>,
+    ) -> Result<Option<Vec<Ino>>> {
+        let own = match self.await_lock(call, waits).await? {
+            Outdated::Nothing => return Ok(None),
+            Outdated::Names => None,
+            Outdated::Content(_) => Some(call.node),
+        };
+        let written = self.drafts.written_by(call.request.pid).into_iter();
+        let others = written.map(|id| Ino(id.0)).filter(|it| *it != call.node);
+        Ok(Some(others.chain(own).collect()))
+    }
+
+    async fn await_lock(
         &self,
         call: LockCall,
         waits: Option<impl Future<Output = ()>>,
@@ -101,28 +136,28 @@ impl<B: Backing> Fs<B> {
             .with_min_delay(FIRST_POLL)
             .with_max_delay(LAST_POLL);
         let mut pauses = pauses.with_jitter().without_max_times().build();
-        let grace = Instant::now() + GRACE;
+        let started = Instant::now();
         loop {
             let changed = self.volume().locks_changed()?;
             let conflict = match self.set_lock(node, request).await? {
                 Locked::Granted(outdated) => return Ok(outdated),
                 Locked::Refused(conflict) => conflict,
             };
-            let may_end = conflict.is_local && request.family == LockFamily::Flock;
-            let until = match Instant::now() {
-                now if is_waiting => now + pauses.next().unwrap_or(LAST_POLL),
-                now if may_end && now < grace => grace,
-                _ => {
-                    return Err(Failure::new(
-                        libc::EWOULDBLOCK,
-                        "another program has locked the file",
-                    ));
-                }
+            let grace = if conflict.is_local {
+                GRACE
+            } else {
+                REMOTE_GRACE
             };
+            let may_end = request.family == LockFamily::Flock && started.elapsed() < grace;
+            if !is_waiting && !may_end {
+                let text = "another program has locked the file";
+                return Err(Failure::new(libc::EWOULDBLOCK, text));
+            }
+            let pause = pauses.next().unwrap_or(LAST_POLL);
             // Only between two requests, so that a program that is interrupted does not have the lock.
             tokio::select! {
                 () = changed, if conflict.is_local => {}
-                () = sleep_until(until) => {}
+                () = sleep(pause) => {}
                 interrupted = &mut signal => return Err(interrupted),
             }
         }

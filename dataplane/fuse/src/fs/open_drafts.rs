@@ -9,7 +9,7 @@ use super::{
     reading::Reading,
     request::RequestId,
 };
-use crate::inodes::Backing;
+use crate::{inodes::Backing, kernel::invalidate::Invalidations};
 use async_trait::async_trait;
 use forebay_client::LockSession;
 use forebay_types::{Ino, LockSet};
@@ -19,7 +19,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use std::{
     collections::HashMap,
     io,
-    sync::{Arc, Weak},
+    sync::{Arc, OnceLock, Weak},
 };
 
 pub(super) struct OpenDrafts<B> {
@@ -30,6 +30,7 @@ pub(super) struct OpenDrafts<B> {
     table: Mutex<HashMap<Ino, Entry>>,
     /// Counts the dirty ones.
     dirty: Gauge,
+    kernel: OnceLock<Invalidations>,
 }
 
 #[derive(Default)]
@@ -120,6 +121,7 @@ impl<B: Backing> OpenDrafts<B> {
             reading,
             table: Mutex::default(),
             dirty,
+            kernel: OnceLock::new(),
         })
     }
 
@@ -148,7 +150,8 @@ impl<B: Backing> OpenDrafts<B> {
     }
 
     /// Closes the drafts of a predecessor that no program has open. To be called once its readers are known.
-    pub(super) fn start(self: &Arc<Self>) {
+    pub(super) fn start(self: &Arc<Self>, kernel: Invalidations) {
+        self.kernel.get_or_init(|| kernel);
         for (node, entry) in self.table.lock().iter_mut() {
             let spare = entry.spare.take();
             let (this, node) = (self.clone(), *node);
@@ -321,6 +324,13 @@ impl<B: Backing> Observer for OpenDrafts<B> {
     fn locks_changed(&self, before: &LockSet, after: &LockSet) {
         if let Some(log) = &self.log {
             log.replace_locks(before, after);
+        }
+    }
+
+    async fn collect_writes(&self, id: DraftId) {
+        if let Some(kernel) = self.kernel.get() {
+            // The kernel sends the changed pages of a file before it drops them.
+            kernel.flush(vec![Ino(id.0)]).await;
         }
     }
 

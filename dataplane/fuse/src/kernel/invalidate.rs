@@ -63,15 +63,15 @@ pub(crate) struct Invalidations {
 }
 
 struct Job {
-    /// A node whose page cache is outdated.
-    content: Option<Ino>,
+    /// The nodes whose page cache is outdated.
+    content: Vec<Ino>,
     /// Dropped when that is gone, and all earlier changes are passed on.
     _done: oneshot::Sender<()>,
 }
 
 impl Invalidations {
     /// Returns when the kernel knows of all changes that the namespace has reported, and has forgotten `content`.
-    pub(crate) async fn flush(&self, content: Option<Ino>) {
+    pub(crate) async fn flush(&self, content: Vec<Ino>) {
         let (done, is_done) = oneshot::channel();
         let job = Job {
             content,
@@ -85,7 +85,7 @@ impl Invalidations {
     /// As [`Invalidations::flush`] for the changes up to an index that the namespace has reported. Mostly, there are none.
     pub(crate) async fn flush_up_to(&self, reported: u64) {
         if reported == 0 || self.flushed.load(Ordering::Acquire) != reported {
-            self.flush(None).await;
+            self.flush(Vec::new()).await;
             self.flushed.store(reported, Ordering::Release);
         }
     }
@@ -170,7 +170,7 @@ impl Invalidator {
                 Wake::Change(first) => self.pass_on(Some(first), BATCH),
                 Wake::Job(job) => {
                     self.pass_on(None, self.changes.len());
-                    self.send(job.content.map(forget_content).as_slice());
+                    self.send(&Vec::from_iter(job.content.into_iter().map(forget_content)));
                 }
                 Wake::Again => {
                     let (_, names) = self.again.pop_front().expect("it was due");

@@ -310,12 +310,17 @@ impl Served {
         self.host.as_ref().is_none_or(FuseHost::has_ended)
     }
 
-    /// Why it cannot be read; empty if it can. Does not ask the masters.
+    /// What is wrong with it; empty if nothing is. Does not ask the masters.
     pub(super) fn fault(&self) -> String {
         if self.has_ended() {
             return "it was unmounted".to_owned();
         }
-        self.fault.lock().clone()
+        let fault = self.fault.lock().clone();
+        let host = self.host.as_ref();
+        if fault.is_empty() && host.is_some_and(|host| host.fs().misses_cluster_locks()) {
+            return "its locks do not exclude other nodes, because it was mounted with local locks: stop all pods that use it on this node, then start them again".to_owned();
+        }
+        fault
     }
 
     /// Whether it shows the last known state because no master answers.

@@ -37,6 +37,9 @@ pub trait Observer: Send + Sync {
     /// The locks of programs on a file have changed. A successor of the process needs them.
     fn locks_changed(&self, _before: &LockSet, _after: &LockSet) {}
 
+    /// Returns when a draft has what programs have written through mappings.
+    async fn collect_writes(&self, _id: DraftId) {}
+
     /// The drafts that a process may be writing.
     fn written_by(&self, _process: u32) -> Vec<DraftId> {
         Vec::new()

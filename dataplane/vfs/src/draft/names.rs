@@ -151,6 +151,11 @@ impl Turn<'_> {
         self.edit().apply(Event::Superseded);
     }
 
+    /// Shows that another node has removed its file. Programs ask for the links to find out whether a lock file still counts.
+    pub(crate) fn note_removed(&self) {
+        self.edit().record.attr.links = 0;
+    }
+
     /// Gives it another name and key, but leaves its base.
     pub(crate) async fn set_key(&self, place: Place, key: Bytes) {
         {

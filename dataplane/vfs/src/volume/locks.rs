@@ -55,7 +55,7 @@ pub enum Locked {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outdated {
     Nothing,
-    /// The names that other nodes have changed.
+    /// The names that other nodes have changed, and what it has read of the other files that the process writes.
     Names,
     /// Those, and what it has read of the file. That has this version now, to which a draft has moved on.
     Content(Ino),
@@ -267,7 +267,7 @@ impl Volume {
             return self.ask(file, on, lock).await;
         }
         self.note_grant(file)?;
-        let outdated = self.follow_others(file, on).await?;
+        let outdated = self.follow_others(file, on, lock.pid).await?;
         file.state().covered = Some(kind);
         Ok(Locked::Granted(outdated))
     }
@@ -291,7 +291,7 @@ impl Volume {
                 file.state().share(Instant::now());
                 // The `close` of a file that was created here must not replace that of the holder.
                 if self.drafts.get(on.id).is_some_and(|it| it.ino() == Ino(0)) {
-                    self.follow_others(file, on).await?;
+                    self.follow_others(file, on, lock.pid).await?;
                 }
                 return Ok(Locked::Refused(conflict));
             }
@@ -301,7 +301,7 @@ impl Volume {
         };
         let outdated = async {
             granted?;
-            self.follow_others(file, on).await
+            self.follow_others(file, on, lock.pid).await
         }
         .await;
         if outdated.is_err() {

@@ -44,6 +44,11 @@ impl Volume {
     ) -> Result<()> {
         let dir = file.state().file.dir;
         self.context.await_locks(dir).await?;
+        if let Some(observer) = self.context.observer() {
+            for draft in self.written_under(file, processes.clone()) {
+                observer.collect_writes(draft.id).await;
+            }
+        }
         let written = self.written_under(file, processes);
         for (_, other) in self.drafts.written_in(dir) {
             if other.is_dirty() && written.iter().all(|it| it.id != other.id) {
@@ -78,9 +83,20 @@ impl Volume {
         Ok(())
     }
 
-    /// Shows the holder of a new lock what other nodes have published.
-    pub(super) async fn follow_others(&self, file: &HeldFile, on: Lockable) -> Result<Outdated> {
+    /// Shows the holder of a new lock what other nodes have published: of the file, and of those that its process writes.
+    pub(super) async fn follow_others(
+        &self,
+        file: &HeldFile,
+        on: Lockable,
+        process: u32,
+    ) -> Result<Outdated> {
         self.namespace().catch_up().await?;
+        let written = self.context.written_by(process).into_iter();
+        for other in written.filter_map(|id| self.drafts.get(id)) {
+            if other.id != on.id && other.is_idle() {
+                self.revalidate(&other, false, false).await?;
+            }
+        }
         let is_first = !file.state().is_locked();
         let newer = self.move_on(file, on, is_first).await?;
         // The draft may have moved on while the front end kept what it had read.
@@ -167,8 +183,12 @@ impl Volume {
         }
         let refreshed = Box::pin(async {
             let record = match self.locate(ino).await {
-                // It was removed.
-                Err(error) if error.code == Code::Stale => return Ok(false),
+                Err(error) if error.code == Code::Stale => {
+                    if found.is_none() {
+                        draft.in_turn(|it| async move { it.note_removed() }).await;
+                    }
+                    return Ok(false);
+                }
                 located => located?,
             };
             let refresh = draft.in_turn(|it| async move {

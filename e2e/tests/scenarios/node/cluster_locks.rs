@@ -1,7 +1,11 @@
 //! Locks across nodes, with the default options.
 
 use super::{
-    one_winner::two_programs, program::Program, write_back::RECOVERY, writing::volume_at, *,
+    one_winner::{in_each_mode, two_programs},
+    program::Program,
+    write_back::RECOVERY,
+    writing::volume_at,
+    *,
 };
 use forebay_testkit::process::wait_for_end;
 
@@ -68,13 +72,60 @@ fn nodes_that_create_and_empty_a_lock_file_and_append_under_it_lose_nothing() {
             "assert (open('count').read(), open('log').read()) == ('20', 'line' * 20)",
             "assert sorted(os.listdir()) == ['count', 'lock', 'log'], os.listdir()",
         ] {
-            programs.iter_mut().for_each(|it| it.send(line));
+            for program in &mut programs {
+                program.send(line);
+            }
             let answers = programs.each_ref().map(|it| it.answer().unwrap());
             assert_eq!(answers, ["ok"; 2], "{mode}: {line}");
         }
         programs.into_iter().for_each(Program::end);
         node.await_clean();
     }
+}
+
+#[test]
+fn a_lock_file_guards_another_file_that_is_open_for_writing() {
+    const COUNT: &str = "flock(fd, LOCK_EX); os.pwrite(data, b'%d' % (int(os.pread(data, 9, 0)) + 1), 0); flock(fd, LOCK_UN)";
+    in_each_mode(|_, mut programs| {
+        programs[0].run("write('count', b'0')");
+        for program in &mut programs {
+            program.run(&format!("{OPEN}; data = os.open('count', os.O_RDWR)"));
+        }
+        for turn in 0..6 {
+            programs[turn % 2].run(COUNT);
+        }
+        programs[0].run("flock(fd, LOCK_EX); assert open('count').read() == '6'");
+        programs.into_iter().for_each(Program::end);
+    });
+}
+
+#[test]
+fn the_next_holder_sees_what_a_mapping_has_written() {
+    const COUNT: &str = "flock(fd, LOCK_EX); mapped[0] += 1; flock(fd, LOCK_UN)";
+    in_each_mode(|_, mut programs| {
+        programs[0].run("write('file', bytes(1))");
+        for program in &mut programs {
+            program.run(&format!("{OPEN}; import mmap; mapped = mmap.mmap(fd, 1)"));
+        }
+        for turn in 0..6 {
+            programs[turn % 2].run(COUNT);
+        }
+        programs[0].run("flock(fd, LOCK_EX); assert mapped[0] == 6, mapped[0]");
+        programs.into_iter().for_each(Program::end);
+    });
+}
+
+#[test]
+fn the_holder_of_a_lock_file_that_another_node_has_removed_sees_that() {
+    in_each_mode(|_, [mut one, mut other]| {
+        one.run("write('file', b''); write('kept', b'')");
+        other.run(&format!("{OPEN}; kept = os.open('kept', os.O_RDWR)"));
+        one.run("os.unlink('file'); os.rename('kept', 'renamed')");
+        other.run("flock(fd, LOCK_EX); assert os.fstat(fd).st_nlink == 0");
+        other.run("flock(kept, LOCK_EX); assert os.fstat(kept).st_nlink == 1");
+        one.end();
+        other.end();
+    });
 }
 
 #[test]
@@ -114,6 +165,20 @@ fn flock_excludes_snapshot_readers_and_local_locks_exclude_no_other_node() {
         one.end();
         other.end();
     }
+}
+
+#[test]
+fn a_volume_says_that_it_has_kept_local_locks() {
+    let node = Node::in_cluster(1, 2);
+    let programs = two_programs(&node, "through", &[("locks", "local")]);
+    assert_eq!(node.volumes()[0].1, "");
+    let secret = &node.world.credentials.secret_key;
+    node.mount_with("/ns/x", "x", secret, "through", &[])
+        .unwrap();
+    eventually("the volume has a fault", RECOVERY, || {
+        node.volumes()[0].1.contains("do not exclude other nodes")
+    });
+    programs.into_iter().for_each(Program::end);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! SQLite and Git on one node and on two, with the default options.
 
-use super::{one_winner::two_programs, program::Program, scratch, *};
+use super::{one_winner::in_each_mode, program::Program, *};
 
 /// Its errors show as `EIO`.
 const SQL: &str = "exec('def sql(text):\\n try: return db.execute(text).fetchall()\\n \
@@ -11,20 +11,6 @@ fn connect(program: &mut Program) {
     program.run("import sqlite3");
     program.run(SQL);
     program.run(CONNECT);
-}
-
-fn in_each_mode(check: impl Fn(&Node, [Program; 2])) {
-    for mode in ["through", "back", "scratch"] {
-        println!("{mode}");
-        let node = Node::in_cluster(1, 2);
-        let programs = if mode == "scratch" {
-            scratch::volumes(&node).map(|at| Program::start(&at))
-        } else {
-            two_programs(&node, mode, &[])
-        };
-        check(&node, programs);
-        node.await_clean();
-    }
 }
 
 #[test]
@@ -38,7 +24,9 @@ fn two_nodes_create_one_database_and_lose_no_commit() {
             "db.close()",
             "assert os.listdir() == ['app.db'], os.listdir()",
         ] {
-            programs.iter_mut().for_each(|it| it.send(line));
+            for program in &mut programs {
+                program.send(line);
+            }
             assert_eq!(
                 programs.each_ref().map(|it| it.answer().unwrap()),
                 ["ok"; 2],
@@ -102,7 +90,9 @@ fn two_nodes_push_to_one_branch_and_lose_no_commit() {
             "assert git('-C', shared, 'rev-list', '--count', 'main').stdout == '9\\n'",
             "git('-C', shared, 'fsck').check_returncode(); own.cleanup()",
         ] {
-            programs.iter_mut().for_each(|it| it.send(line));
+            for program in &mut programs {
+                program.send(line);
+            }
             let answers = programs.each_ref().map(|it| it.answer().unwrap());
             assert_eq!(answers, ["ok"; 2], "{line}");
         }

@@ -1,6 +1,6 @@
 //! Names across nodes: one node gets a free one, and all see what others have done.
 
-use super::{program::Program, writing::volume_at, *};
+use super::{program::Program, scratch, writing::volume_at, *};
 
 /// Programs in the volumes of two nodes, whose mount has these options.
 pub(super) fn two_programs(node: &Node, mode: &str, options: &[(&str, &str)]) -> [Program; 2] {
@@ -9,6 +9,20 @@ pub(super) fn two_programs(node: &Node, mode: &str, options: &[(&str, &str)]) ->
         .unwrap();
     node.await_workers();
     [0, 1].map(|worker| Program::start(&node.attach(&volume_at(node, worker)).unwrap()))
+}
+
+pub(super) fn in_each_mode(check: impl Fn(&Node, [Program; 2])) {
+    for mode in ["through", "back", "scratch"] {
+        println!("{mode}");
+        let node = Node::in_cluster(1, 2);
+        let programs = if mode == "scratch" {
+            scratch::volumes(&node).map(|at| Program::start(&at))
+        } else {
+            two_programs(&node, mode, &[])
+        };
+        check(&node, programs);
+        node.await_clean();
+    }
 }
 
 /// Runs a line in both programs at once, and returns their answers in order.

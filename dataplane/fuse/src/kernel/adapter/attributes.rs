@@ -122,7 +122,7 @@ impl Adapter {
         self.serve(Op::GetXattr, request, async move {
             let value = fs.getxattr(request.ino, &name).await;
             if name == CURRENT_XATTR.as_bytes() {
-                invalidations.flush(None).await;
+                invalidations.flush(Vec::new()).await;
             }
             answer_xattr(&fs, value, size, reply);
         });

@@ -248,7 +248,7 @@ impl Adapter {
             }
             // The kernel must forget the replaced chunks of an array. During the lookup, it had locked their directory.
             if let Some(invalidations) = invalidations {
-                Box::pin(invalidations.flush(None)).await;
+                Box::pin(invalidations.flush(Vec::new())).await;
             }
             answer_reader(&fs, request.ino, request.thread, &device, how, reply).await;
         });

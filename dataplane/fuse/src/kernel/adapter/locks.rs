@@ -14,7 +14,7 @@ use crate::{
     metrics::Op,
 };
 use forebay_types::{Conflict, LockFamily, LockKind, LockRange};
-use forebay_vfs::{LockRequest, Outdated};
+use forebay_vfs::LockRequest;
 
 /// The last byte of a lock that has no end (`OFFSET_MAX` of the kernel).
 const END: u64 = i64::MAX as u64;
@@ -80,10 +80,8 @@ impl Adapter {
             let signal = interrupted(request.thread);
             match fs.lock(call, waits.then_some(signal)).await {
                 Ok(outdated) => {
-                    match outdated {
-                        Outdated::Nothing => {}
-                        Outdated::Names => invalidations.flush(None).await,
-                        Outdated::Content(_) => invalidations.flush(Some(call.node)).await,
+                    if let Some(nodes) = outdated {
+                        invalidations.flush(nodes).await;
                     }
                     reply.ok();
                 }
