@@ -170,7 +170,8 @@ impl Invalidator {
                 Wake::Change(first) => self.pass_on(Some(first), BATCH),
                 Wake::Job(job) => {
                     self.pass_on(None, self.changes.len());
-                    self.send(&Vec::from_iter(job.content.into_iter().map(forget_content)));
+                    let contents = job.content.into_iter().map(forget_content);
+                    self.send(&contents.collect::<Vec<_>>());
                 }
                 Wake::Again => {
                     let (_, names) = self.again.pop_front().expect("it was due");

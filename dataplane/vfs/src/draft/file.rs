@@ -19,7 +19,7 @@ use forebay_types::{Attr, Code, Fingerprint, Ino, MountId, Name, Ranges, Xattrs}
 use std::{
     fs::{File, Metadata},
     os::unix::fs::MetadataExt as _,
-    sync::{Arc, LazyLock, Weak, atomic::AtomicBool},
+    sync::{Arc, LazyLock, Weak, atomic::AtomicU32},
 };
 use tokio::{
     runtime::Handle,
@@ -28,8 +28,8 @@ use tokio::{
 
 pub(crate) struct Draft {
     pub(crate) id: DraftId,
-    /// The rename of a directory may have changed its key.
-    pub(super) may_have_moved: AtomicBool,
+    /// Counts the renames of directories that may have changed its key.
+    pub(super) suspected_moves: AtomicU32,
     pub(super) context: Arc<Context>,
     /// Held while it is persisted or copied, and while its name changes.
     pub(super) turn: Mutex<()>,
@@ -271,7 +271,7 @@ impl Draft {
             id,
             context: context.clone(),
             turn: Mutex::default(),
-            may_have_moved: AtomicBool::new(false),
+            suspected_moves: AtomicU32::new(0),
             reporting: Mutex::default(),
             users: parking_lot::Mutex::default(),
             state: Guarded::new(context.names.clone(), id, state),

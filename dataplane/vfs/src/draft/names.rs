@@ -43,7 +43,8 @@ impl Draft {
 
     /// Makes the next upload check the key, which the rename of a directory may have changed.
     pub(crate) fn suspect_move(&self) {
-        self.may_have_moved.store(!self.is_scratch(), Relaxed);
+        self.suspected_moves
+            .fetch_add((!self.is_scratch()).into(), Relaxed);
     }
 }
 
@@ -169,7 +170,8 @@ impl Turn<'_> {
 
     /// Takes the key that it has when the under store has followed such a rename.
     pub(crate) async fn follow_move(&self) -> Result<()> {
-        if !self.may_have_moved.load(Relaxed) {
+        let suspicions = self.suspected_moves.load(Relaxed);
+        if suspicions == 0 {
             return Ok(());
         }
         let (vfs, record) = (&self.context.vfs, self.record());
@@ -185,7 +187,8 @@ impl Turn<'_> {
                 }
             }
         }
-        self.may_have_moved.store(false, Relaxed);
+        // Those that have come meanwhile stay.
+        self.suspected_moves.fetch_sub(suspicions, Relaxed);
         Ok(())
     }
 

@@ -6,11 +6,7 @@ use forebay_client::{DraftRecord, Error, Result, call::after_renames};
 use forebay_proto::v1::Seen;
 use forebay_types::{Access, Attr, Code, FileKind, FileRef, Ino, Name, Special, Xattrs};
 use futures::future::{OptionFuture, maybe_done};
-use std::{
-    fs::File,
-    pin::pin,
-    sync::{Arc, atomic::Ordering},
-};
+use std::{fs::File, pin::pin};
 
 /// A file to create.
 #[derive(Clone, Debug)]
@@ -48,7 +44,6 @@ impl Volume {
     async fn start_new(&self, id: DraftId, new: NewFile, may_be_taken: bool) -> Result<Writer> {
         self.context.await_locks(new.dir).await?;
         self.require_descriptor().await?;
-        let moves = self.moves.load(Ordering::Relaxed);
         let place = new.name.map(|name| (new.dir, name));
         let probe = || Name::new(Name::PROBE).expect("it is a valid name");
         let name = place.as_ref().map_or_else(probe, |(_, name)| name.clone());
@@ -81,7 +76,7 @@ impl Volume {
         if is_named {
             self.context.times.touch(new.dir, now_ns());
         }
-        let draft = self.add(draft, moves);
+        let draft = self.drafts.insert(draft, Some(Role::Writer));
         asking.end_in(new.dir);
         Ok(Writer::local(self, draft))
     }
@@ -114,15 +109,6 @@ impl Volume {
         Ok((file, content, asking))
     }
 
-    /// Adds a draft with its first writer. `moves`: the count before its key was asked for.
-    fn add(&self, draft: Draft, moves: u64) -> Arc<Draft> {
-        let draft = self.drafts.insert(draft, Some(Role::Writer));
-        if self.moves.load(Ordering::Relaxed) != moves {
-            draft.suspect_move();
-        }
-        draft
-    }
-
     /// Opens the draft `id` for writing. If there is none, the published file that `find` returns becomes that draft; `None`
     /// and `Stale` mean that it was replaced or removed. `is_meant` is asked whether the file has the name that the caller
     /// has in mind. `seen`: what a caller that empties the file has read of it.
@@ -136,7 +122,6 @@ impl Volume {
     ) -> Result<Writer> {
         let gone = || Error::new(Code::Stale, "the file was replaced, renamed or removed");
         let alone = self.openings.take(id).await;
-        let moves = self.moves.load(Ordering::Relaxed);
         let (draft, writer) = if let Some(draft) = self.drafts.join(id, Role::Writer) {
             let writer = Writer::local(self, draft.clone());
             let is_idle = draft.writers() == 1 && !draft.is_changed() && !draft.is_dirty();
@@ -164,7 +149,8 @@ impl Volume {
                 self.namespace().distrust(ino);
                 return Err(gone());
             }
-            let draft = self.add(Draft::of_published(&self.context, id, record).await?, moves);
+            let draft = Draft::of_published(&self.context, id, record).await?;
+            let draft = self.drafts.insert(draft, Some(Role::Writer));
             if let Some(asking) = asking {
                 asking.end_in(place.0);
             }

@@ -59,7 +59,7 @@
 //!
 //! Turns have no fixed order, so `in_turns` takes several at once, or none.
 //!
-//! A *recall* goes against this order. A change of a directory waits at the leader until other volumes have stopped
+//! A *recall* goes against this order. A change of a directory waits at the leader until the volumes have stopped
 //! publishing there. Their answer needs requests for leases and turns, but no lock of a kernel. The leader ends each recall
 //! after five seconds, which frees the turns that it kept, and the caller asks again. It does the same with a wait for rows.
 //! A request for a lock waits as long for another node to hand a file over, and hands its own over before that.

@@ -10,7 +10,7 @@ use forebay_client::Result;
 use forebay_proto::v1::Seen;
 use forebay_types::{Attr, FileKind, Ino, Op};
 use futures::{StreamExt as _, TryStreamExt as _, future::OptionFuture, stream};
-use std::{slice, sync::atomic::Ordering};
+use std::slice;
 
 /// Gives a draft the name that the masters have given its file. They return no attributes in a scratch mount.
 async fn arrive(draft: &Turn<'_>, to: &Place, renamed: Option<Attr>) -> Result<()> {
@@ -141,7 +141,6 @@ impl Volume {
     /// Drafts below the directory continue under their new keys.
     async fn rename_directory(&self, dirs: &[Ino], rename: Op, dir: Ino) -> Result<()> {
         self.gather_strays(dir, None).await?;
-        self.moves.fetch_add(1, Ordering::Relaxed);
         let (mount, prefix) = self.vfs().keys_in(dir).await?;
         let all_below = || {
             let mut below = self.drafts.all();
@@ -168,9 +167,8 @@ impl Volume {
                     draft.suspect_move();
                 }
             }
-            self.moves.fetch_add(1, Ordering::Relaxed);
             renamed?;
-            // Also those that were opened meanwhile.
+            // The recall has paused the writers that came meanwhile, but not the readers.
             for draft in all_below() {
                 draft.suspect_move();
             }

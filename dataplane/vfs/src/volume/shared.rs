@@ -10,7 +10,7 @@ use forebay_client::LockSession;
 use forebay_concurrency::Locks;
 use forebay_types::{Ino, MountId};
 use parking_lot::Mutex;
-use std::sync::{Arc, Weak, atomic::AtomicU64};
+use std::sync::{Arc, Weak};
 use tokio::runtime::Handle;
 
 /// The tree as one front end sees and changes it; see the [module](super). Cheap to clone.
@@ -22,8 +22,6 @@ pub struct Volume {
     pub(super) openings: Arc<Locks<DraftId>>,
     pub(super) quotas: Quotas,
     pub(super) holder: Arc<Holder>,
-    /// Counts the starts and ends of renames of directories, which change keys.
-    pub(super) moves: Arc<AtomicU64>,
     /// The directory and mount of the last new file.
     pub(super) last_created: Arc<Mutex<Option<(Ino, MountId)>>>,
     /// Held while a request of a lock owner is handled.
@@ -54,7 +52,6 @@ impl Volume {
             drafts,
             openings: Arc::default(),
             quotas,
-            moves: Arc::default(),
             last_created: Arc::default(),
             holder: Arc::new(Holder::new(None)),
             owners: Arc::default(),

@@ -111,6 +111,35 @@ fn an_open_file_follows_a_rename_that_has_waited_for_that_of_its_own_node() {
 }
 
 #[test]
+fn a_file_that_is_created_while_its_node_starts_a_rename_is_stored_once() {
+    let (node, _, mut renamer) = start("through");
+    let hold = |key| {
+        let fault = Fault::new(Effect::Hold).on(Op::Put).below(key);
+        node.world.server.inject(fault)
+    };
+    renamer.run("os.mkdir('tmp/sub'); file = open('tmp/early', 'wb', 0); file.write(b'early')");
+    let mut creator = Program::start(Path::new(&format!("/proc/{}/cwd/tmp/sub", renamer.pid())));
+    creator.run("pass");
+    let (upload, copies) = (hold("x/tmp/early"), hold("x/done/"));
+    renamer.send("os.rename('tmp', 'done'); file.close()");
+    assert!(upload.wait_for_hits(1, PATIENCE));
+    creator.run("file = open('late', 'wb', 0); file.write(b'late')");
+    upload.lift();
+    assert!(copies.wait_for_hits(1, PATIENCE));
+    creator.send("file.close()");
+    assert_eq!(creator.answer_within(Duration::from_millis(300)), None);
+    copies.lift();
+    assert_eq!(
+        [&renamer, &creator].map(|it| it.answer().unwrap()),
+        ["ok"; 2]
+    );
+    assert_eq!(node.object("done/sub/late").unwrap(), b"late");
+    assert_eq!(node.object("tmp/sub/late"), None);
+    renamer.end();
+    creator.end();
+}
+
+#[test]
 fn a_conflict_copy_that_is_replaced_gets_a_conflict_copy() {
     let (node, here, mut there) = start("back");
     let copies = || {

@@ -238,9 +238,10 @@ impl Leases {
         }
     }
 
-    /// Has all holders other than `except` stop publishing below the directories. To be called before keys are locked.
+    /// Has all holders stop publishing below the directories. `caller` has made sure that it writes nothing in the one that is
+    /// removed. To be called before keys are locked.
     /// `Renaming`: that takes longer. `NotEmpty`: a program writes in the one that is removed.
-    pub(super) async fn recall(self: &Arc<Self>, taken: Taken, except: u64) -> Result<Recalled> {
+    pub(super) async fn recall(self: &Arc<Self>, taken: Taken, caller: u64) -> Result<Recalled> {
         let find = || [taken.moved, taken.removed].map(|dir| self.subtree(dir?));
         let found = find();
         let subtrees: Vec<_> = found.iter().flatten().cloned().collect();
@@ -264,9 +265,10 @@ impl Leases {
                         mount == subtree.0 && prefix.starts_with(&subtree.1)
                     })
                 });
-                let asked = self.ask(&dirs, except);
+                let is_removed = found[1].as_ref() == Some(subtree);
+                let asked = self.ask(&dirs, if is_removed { caller } else { 0 });
                 for answer in asked.answers().await {
-                    if answer.is_writing && found[1].as_ref() == Some(subtree) {
+                    if answer.is_writing && is_removed {
                         return Err(Error::new(
                             Code::NotEmpty,
                             "a program is writing a file in the directory: try again when it has closed it",
