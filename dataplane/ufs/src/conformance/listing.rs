@@ -101,7 +101,14 @@ pub(super) async fn names(store: &dyn UnderStore, origin: &Origin<'_>, keys: Key
         origin.put(key, bytes).await?;
     }
     content.sort_unstable();
-    let (objects, prefixes) = listed(store, "", Depth::Recursive).await?;
+    let (mut objects, prefixes) = listed(store, "", Depth::Recursive).await?;
+    // A hierarchical namespace also lists the directories that it has made for the keys.
+    let is_implied = |key: &str| {
+        key.ends_with('/')
+            && !content.contains(&key)
+            && content.iter().any(|it| it.starts_with(key))
+    };
+    objects.retain(|it| !is_implied(&String::from_utf8_lossy(&it.key)));
     let paths: Vec<_> = objects
         .iter()
         .map(|o| String::from_utf8_lossy(&o.key))
@@ -201,7 +208,7 @@ pub(super) async fn large_directory(
     )?;
     let (objects, _) = listed(store, "large/", Depth::Recursive).await?;
     same(
-        &objects.len(),
+        &objects.iter().filter(|it| !it.key.ends_with(b"/")).count(),
         &(files + 1),
         "a large tree is listed completely",
     )?;

@@ -110,11 +110,34 @@ impl HttpSend for IdentityServices {
             let text = "the identity service cannot reach the issuer of the token";
             return Err(Error::unexpected(text).set_retryable(true));
         }
+        if let Some(reason) = oauth_error(&body).filter(|_| status.is_client_error()) {
+            let text = format!("the identity service responds {status}: {reason}");
+            return Err(Error::credential_invalid(text));
+        }
         let mut answer = Response::new(lifetime::bound(&body));
         *answer.status_mut() = status;
         *answer.headers_mut() = response.headers().clone();
         Ok(answer)
     }
+}
+
+/// The codes in a refusal of OAuth, which `reqsign` drops. Its description could repeat a secret.
+fn oauth_error(body: &[u8]) -> Option<String> {
+    #[derive(serde::Deserialize)]
+    struct Refusal {
+        error: String,
+        /// Those of Microsoft Entra.
+        #[serde(default)]
+        error_codes: Vec<u32>,
+    }
+    let refusal: Refusal = serde_json::from_slice(body).ok()?;
+    let name = format!("{:.40}", refusal.error.escape_debug().to_string());
+    let numbers = refusal.error_codes.iter().take(3);
+    let words: Vec<_> = [name]
+        .into_iter()
+        .chain(numbers.map(|it| format!("AADSTS{it}")))
+        .collect();
+    Some(words.join(", "))
 }
 
 /// A provider has failed. The outage of a service is transient, and no reason to deny access.

@@ -60,6 +60,10 @@ pub(crate) struct Bucket {
     pub(super) hashed: super::escapes::HashedNames,
 }
 
+/// In the extensions of a response: whether its request had a condition.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Conditional(bool);
+
 impl Bucket {
     /// The bucket that `location` names. Sends no request.
     pub(crate) fn new(location: &Location, options: &Options, route: Route) -> Bucket {
@@ -108,8 +112,12 @@ impl Bucket {
             error,
         })?;
         let patience = request.patience;
+        let is_condition = |name: &http::HeaderName| name.as_str().contains("if-");
+        let condition = Conditional(request.headers.keys().any(is_condition));
         let request = request.finish(client.host()).map_err(Failure::permanent)?;
-        client.send(request, patience).await
+        let mut response = client.send(request, patience).await?;
+        response.head.extensions.insert(condition);
+        Ok(response)
     }
 
     pub(super) fn route(&self) -> Arc<Route> {
@@ -132,6 +140,7 @@ impl Bucket {
             status: response.head.status,
             headers: &response.head.headers,
             document: xml::error_document(&document.unwrap_or_default()),
+            had_condition: response.head.extensions.get() == Some(&Conditional(true)),
         };
         let mut failure = failure(&*route.protocol, &refusal);
         match route.protocol.adapt(&refusal).await {

@@ -36,6 +36,8 @@ pub(crate) struct Refusal<'a> {
     pub(crate) status: StatusCode,
     pub(crate) headers: &'a HeaderMap,
     pub(crate) document: ErrorDocument,
+    /// Whether the request named a version, or demanded that there is none.
+    pub(crate) had_condition: bool,
 }
 
 /// What a refusal means.
@@ -143,6 +145,7 @@ impl Refusal<'_> {
                     (Code::NotFound, Retry::Never, why)
                 }
             },
+            (412, _) if !self.had_condition => (Code::PermissionDenied, Retry::Never, said()),
             (412, _) => {
                 let why = "the object has changed";
                 (Code::Stale, Retry::Never, why.to_owned())
@@ -198,6 +201,7 @@ mod tests {
             let detail = format!("<AuthenticationErrorDetail>{detail}</AuthenticationErrorDetail>");
             let document = format!("<Error><Code>{code}</Code>{detail}</Error>");
             let refusal = Refusal {
+                had_condition: true,
                 operation: Operation::Read,
                 uri: "s3://b/k",
                 status: StatusCode::from_u16(status).unwrap(),

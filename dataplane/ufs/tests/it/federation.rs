@@ -358,3 +358,17 @@ async fn azure_takes_a_client_secret_or_a_shared_access_signature() {
         assert!(!chain(&error).contains("t0ken"), "{error:?}");
     }
 }
+
+#[tokio::test]
+async fn a_refusal_has_the_codes_of_the_service_and_not_its_prose() {
+    let body = r#"{"error": "unauthorized_client", "error_codes": [700016], "error_description": "t0ken"}"#;
+    for cloud in &CLOUDS[1..] {
+        let service = Service::with_outage(cloud, 3600, (400, body)).await;
+        let store = service.store("trusted", "127.0.0.0/8");
+        let error = store.stat(b"file").await.unwrap_err();
+        let text = chain(&error);
+        assert_eq!(error.code, Code::PermissionDenied, "{text}");
+        assert!(text.contains("unauthorized_client, AADSTS700016"), "{text}");
+        assert!(!text.contains("t0ken"), "{text}");
+    }
+}

@@ -46,6 +46,8 @@ struct Gcs {
     lost: BTreeSet<String>,
     /// Another client replaces each object right after it was looked up.
     is_contended: bool,
+    /// The bucket has ACLs, and the token is a federated one.
+    refuses_token: bool,
 }
 
 struct Request {
@@ -84,6 +86,11 @@ impl Gcs {
             !headers.keys().any(|name| name.starts_with("x-amz-")),
             "{headers:?}"
         );
+        if self.refuses_token {
+            let text = "<Error><Code>PreconditionFailed</Code><Message>The operation requires that Uniform Bucket Level Access be enabled.</Message></Error>";
+            let body = if method == "HEAD" { "" } else { text };
+            return ("412 Precondition Failed", String::new(), body.into());
+        }
         let upload = query.get("uploadId");
         if let Some(id) = upload
             && !self.uploads.contains_key(id)
@@ -384,4 +391,16 @@ async fn a_change_right_after_the_comparison_is_noticed() {
         );
     }
     assert!(!gcs.lock().objects.contains_key("base/to"));
+}
+
+#[tokio::test]
+async fn a_refused_token_is_no_changed_object() {
+    let (gcs, store, _server) = start().await;
+    gcs.lock().refuses_token = true;
+    let unconditional = store.stat(b"key").await.unwrap_err();
+    assert_eq!(unconditional.code, Code::PermissionDenied);
+    let new = NewObject::new(b"key", Bytes::from_static(b"new"), &Precondition::Absent);
+    let conditional = store.writer().unwrap().put(new).await.unwrap_err();
+    assert_eq!(conditional.code(), Code::PermissionDenied);
+    assert!(conditional.to_string().contains("uniform bucket-level"));
 }

@@ -360,6 +360,7 @@ mod tests {
             (409, "SnapshotsPresent", Code::Unsupported, "delete them"),
         ] {
             let refusal = Refusal {
+                had_condition: true,
                 operation: Operation::Write,
                 uri: "az://c/k",
                 status: StatusCode::from_u16(status).unwrap(),

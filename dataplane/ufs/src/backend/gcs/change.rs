@@ -145,6 +145,7 @@ mod tests {
             properties: Properties::plain(&NAMES),
         };
         let refusal = Refusal {
+            had_condition: true,
             operation: Operation::Write,
             uri: "gs://b/k",
             status: StatusCode::FORBIDDEN,

@@ -17,12 +17,14 @@ use crate::{
         change::WriteProtocol,
         properties::Properties,
         protocol::{Protocol, Route},
+        refusal::{Explanation, Refusal},
         request::{Draft, ListQuery},
         signing::sign,
         store::ObjectStore,
         xml::{BadAnswer, Listing},
     },
     options::Options,
+    retry::Retry,
     under_store::UnderStore,
 };
 use async_trait::async_trait;
@@ -232,6 +234,21 @@ impl Protocol for Gcs {
             Some(signer) => sign(signer, endpoint, request, self.remedy).await,
             None => Ok(()),
         }
+    }
+
+    /// Google refuses a federated token with the status of a failed condition.
+    fn explain(&self, refusal: &Refusal<'_>) -> Option<Explanation> {
+        let is_about_access = refusal
+            .document
+            .message
+            .contains("Uniform Bucket Level Access");
+        is_about_access.then(|| {
+            let why = format!(
+                "{}: enable uniform bucket-level access, or set the option impersonate",
+                refusal.server_message()
+            );
+            (Code::PermissionDenied, Retry::Never, why)
+        })
     }
 
     fn permissions(&self) -> &'static str {

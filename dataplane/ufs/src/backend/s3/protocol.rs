@@ -276,6 +276,7 @@ mod tests {
 
     fn refuse(operation: Operation, status: u16, code: &str, headers: &HeaderMap) -> Failure {
         let refusal = Refusal {
+            had_condition: true,
             operation,
             uri: "s3://b/k",
             status: StatusCode::from_u16(status).unwrap(),
@@ -353,6 +354,7 @@ mod tests {
         let text = failure.error.message;
         assert!(text.contains("region=eu-west-3"), "{text}");
         let refusal = Refusal {
+            had_condition: true,
             operation: Operation::List,
             uri: "s3://b/",
             status: StatusCode::MOVED_PERMANENTLY,
