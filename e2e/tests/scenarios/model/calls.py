@@ -71,21 +71,15 @@ def open_as(name, path, flags):
     fds[name] = os.open(path, flags, 0o644)
 
 
-def byte_lock(name, command, kind, byte):
-    answer = fcntl.fcntl(fds[name], command, struct.pack("hhqqi4x", kind, 0, byte, 1, 0))
-    return struct.unpack_from("h", answer)[0]
-
-
-def same_file(name, kind, others):
-    """Another descriptor whose locks exclude this one. Each locks the byte with its number."""
-    locked = (
-        it
-        for it in others
-        if byte_lock(name, fcntl.F_OFD_GETLK, fcntl.F_WRLCK, it) != fcntl.F_UNLCK
-    )
-    same = next(locked, "")
-    byte_lock(name, fcntl.F_OFD_SETLK, kind, name)
-    return same
+def node_of(name):
+    """The kernel's node behind a descriptor. A file handle has it, while `st_ino` outlasts it."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    handle = ctypes.create_string_buffer(struct.pack("Ii", 16, 0), 24)
+    mount = ctypes.c_int()
+    empty_path = 0x1000
+    if libc.name_to_handle_at(fds[name], b"", handle, ctypes.byref(mount), empty_path) != 0:
+        raise OSError(ctypes.get_errno(), name)
+    return struct.unpack_from("Q", handle, 8)[0]
 
 
 def read(name, offset, size):

@@ -48,6 +48,7 @@ struct Descriptor {
     process: usize,
     flags: Flags,
     file: usize,
+    in_kernel: u64,
 }
 
 struct Run<'a> {
@@ -106,12 +107,12 @@ impl Run<'_> {
         if outcome.is_err() {
             return self.promises.found(node, path, &outcome).map(|()| None);
         }
-        let others: Vec<_> = self.open.iter().filter(|it| it.node == node).collect();
-        let names: Vec<_> = others.iter().map(|it| it.name).collect();
-        let kind = if flags.reads() { "RD" } else { "WR" };
-        let probe = format!("same_file({name}, fcntl.F_{kind}LCK, {names:?})");
-        let same = self.nodes[node].call(process, &probe)?;
-        let same = others.iter().find(|it| it.name.to_string() == same);
+        let in_kernel = self.nodes[node].call(process, &format!("node_of({name})"))?;
+        let in_kernel = in_kernel.parse().unwrap();
+        let same = self
+            .open
+            .iter()
+            .find(|it| (it.node, it.in_kernel) == (node, in_kernel));
         let file = self
             .promises
             .open((node, path), flags, same.map(|it| it.file))?;
@@ -121,6 +122,7 @@ impl Run<'_> {
             process,
             flags,
             file,
+            in_kernel,
         };
         self.open.push(descriptor);
         Ok(Some(descriptor))
