@@ -64,9 +64,13 @@ spec:
   updateStrategy: {type: OnDelete}
   template:
     metadata:
-      labels: *labels
+      labels:
+        app.kubernetes.io/name: forebay
+        app.kubernetes.io/component: keeper
+        istio.io/dataplane-mode: none
+        sidecar.istio.io/inject: "false"
       # It stays until the node stops: pods write to their volumes while they end.
-      annotations: {cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false"}
+      annotations: {cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false", linkerd.io/inject: disabled}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -111,9 +115,13 @@ spec:
   updateStrategy: {rollingUpdate: {maxUnavailable: "10%"}}
   template:
     metadata:
-      labels: *labels
+      labels:
+        app.kubernetes.io/name: forebay
+        app.kubernetes.io/component: node
+        istio.io/dataplane-mode: none
+        sidecar.istio.io/inject: "false"
       # It stays until the node stops: pods write to their volumes while they end.
-      annotations: {cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false"}
+      annotations: {cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false", linkerd.io/inject: disabled}
     spec:
       serviceAccountName: forebay-node
       automountServiceAccountToken: false

@@ -9,7 +9,13 @@ spec:
   # The next one may wait for the Lease while this one still acts.
   strategy: {rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
   template:
-    metadata: {labels: *labels}
+    metadata:
+      labels:
+        app.kubernetes.io/name: forebay
+        app.kubernetes.io/component: operator
+        istio.io/dataplane-mode: none
+        sidecar.istio.io/inject: "false"
+      annotations: {linkerd.io/inject: disabled}
     spec:
       serviceAccountName: forebay-operator
       enableServiceLinks: false

@@ -631,9 +631,13 @@ spec:
       maxUnavailable: 0
   template:
     metadata:
+      annotations:
+        linkerd.io/inject: disabled
       labels:
         app.kubernetes.io/component: operator
         app.kubernetes.io/name: forebay
+        istio.io/dataplane-mode: none
+        sidecar.istio.io/inject: "false"
     spec:
       containers:
       - command:
@@ -1071,9 +1075,12 @@ spec:
     metadata:
       annotations:
         cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false"
+        linkerd.io/inject: disabled
       labels:
         app.kubernetes.io/component: keeper
         app.kubernetes.io/name: forebay
+        istio.io/dataplane-mode: none
+        sidecar.istio.io/inject: "false"
     spec:
       automountServiceAccountToken: false
       containers:
@@ -1135,9 +1142,12 @@ spec:
     metadata:
       annotations:
         cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false"
+        linkerd.io/inject: disabled
       labels:
         app.kubernetes.io/component: node
         app.kubernetes.io/name: forebay
+        istio.io/dataplane-mode: none
+        sidecar.istio.io/inject: "false"
     spec:
       automountServiceAccountToken: false
       containers:

@@ -12,7 +12,7 @@ use crate::plan::{
         scheduling::{Nodes, node_selector, tolerations},
         worker::WORKER,
     },
-    name::{CLUSTER, COMPONENT, GROUP, Labels, Names, hash, labels},
+    name::{self, CLUSTER, COMPONENT, GROUP, Labels, Names, hash, labels},
 };
 use forebay_crds::{CacheCluster, WorkerGroup};
 use k8s_openapi::{
@@ -209,7 +209,13 @@ fn daemon_set(
             }),
             template: PodTemplateSpec {
                 metadata: Some(ObjectMeta {
-                    labels: Some(labels),
+                    labels: Some(
+                        labels
+                            .into_iter()
+                            .chain(name::labels(super::pod::MESHLESS_LABELS))
+                            .collect(),
+                    ),
+                    annotations: Some(name::labels(super::pod::MESHLESS_ANNOTATIONS)),
                     ..ObjectMeta::default()
                 }),
                 spec: Some(spec),

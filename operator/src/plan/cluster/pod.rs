@@ -7,7 +7,7 @@ use crate::plan::{
         layout::TOKEN,
         scheduling::{self, node_selector, tolerations},
     },
-    name::{Labels, Names},
+    name::{self, Labels, Names},
 };
 use forebay_crds::{Kerberos, PodSettings, Quantity, ResourceList};
 use k8s_openapi::{
@@ -182,9 +182,15 @@ impl Daemon<'_> {
             .then(|| (SEAL, self.setup.seal.to_owned()));
         let annotations = std::iter::once((CONFIG_HASH, self.config_hash)).chain(seal);
         let annotations = annotations.map(|(name, value)| (name.to_owned(), value));
-        let annotations = metadata.annotations.into_iter().chain(annotations);
+        let annotations = name::labels(MESHLESS_ANNOTATIONS)
+            .into_iter()
+            .chain(metadata.annotations)
+            .chain(annotations);
         let selector = names.selector(name);
-        let labels = metadata.labels.into_iter().chain(labels.clone());
+        let labels = name::labels(MESHLESS_LABELS)
+            .into_iter()
+            .chain(metadata.labels)
+            .chain(labels.clone());
         let pull_secrets = spec.image_pull_secrets.into_iter();
         let pull_secrets: Vec<_> = pull_secrets
             .map(|secret| LocalObjectReference { name: secret.name })
@@ -244,6 +250,14 @@ impl Daemon<'_> {
         }
     }
 }
+
+/// These keep a pod out of Istio and Linkerd. Forebay has TLS of its own, and a proxy would end before a worker has
+/// uploaded its files.
+pub(super) const MESHLESS_LABELS: [(&str, &str); 2] = [
+    ("istio.io/dataplane-mode", "none"),
+    ("sidecar.istio.io/inject", "false"),
+];
+pub(super) const MESHLESS_ANNOTATIONS: [(&str, &str); 1] = [("linkerd.io/inject", "disabled")];
 
 /// The container that gives the chosen writable volumes of a daemon to its user, if it has any.
 pub(super) fn chown(
