@@ -67,13 +67,23 @@ impl ApiServer {
         .collect()
     }
 
+    async fn object_of(&self, volume: &Volume) -> Option<PersistentVolume> {
+        let api = Api::<PersistentVolume>::all(self.client.clone()?);
+        let found = timeout(ANSWER, api.get(&format!("forebay-{}", volume.id))).await;
+        found.ok()?.ok()
+    }
+
+    /// Why no new pod may use a volume. `None` also if that cannot be found out, so that pods start in an outage.
+    pub async fn access_ended(&self, volume: &Volume) -> Option<String> {
+        let mut annotations = self.object_of(volume).await?.metadata.annotations?;
+        annotations.remove(forebay_types::policy::ACCESS_ENDED)
+    }
+
     /// The volume as its PersistentVolume describes it now, or unchanged if that cannot be found out. The operator
     /// rewrites a restored volume, and the kubelet goes on with what it has read before.
     pub async fn present(&self, volume: &Volume) -> Volume {
         let read = async {
-            let api = Api::<PersistentVolume>::all(self.client.clone()?);
-            let found = timeout(ANSWER, api.get(&format!("forebay-{}", volume.id))).await;
-            let source = found.ok()?.ok()?.spec?.csi?;
+            let source = self.object_of(volume).await?.spec?.csi?;
             let id = VolumeId::try_from(source.volume_handle).ok()?;
             let attributes = source.volume_attributes?.into_iter().collect();
             Some(Volume {

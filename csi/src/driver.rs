@@ -106,6 +106,9 @@ impl Driver {
             .get(id)
             .filter(|record| !record.targets.contains_key(&target))
         {
+            if let Some(why) = self.api.access_ended(&record.volume).await {
+                return Err(plan::Refusal::Precondition(why).into());
+            }
             let writes = record.volume.writable && !flags.contains(&Flag::Ro);
             match self
                 .host

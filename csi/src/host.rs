@@ -94,7 +94,7 @@ impl Host {
         answer.map(drop).map_err(|status| self.failed(status))
     }
 
-    /// Waits for the under store to have what other pods have written, before the pod of `target` starts.
+    /// Waits for a worker, before the pod of `target` starts.
     /// `FailedPrecondition`: the pod `writes`, and the node has no worker.
     pub async fn await_writers(
         &self,

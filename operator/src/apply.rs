@@ -257,6 +257,11 @@ impl Applier {
                 let key = Key::new("", name);
                 self.merge(Kind::PersistentVolume, &key, &forget).await
             }
+            VolumeAction::EndAccess(name, why) => {
+                let mark = json!({"metadata": {"annotations": {forebay_types::policy::ACCESS_ENDED: why}}});
+                self.merge(Kind::PersistentVolume, &Key::new("", name), &mark)
+                    .await
+            }
             VolumeAction::ExpandVolume(name, size) => {
                 let expand = json!({"spec": {"capacity": {"storage": size}}});
                 self.merge(Kind::PersistentVolume, &Key::new("", name), &expand)

@@ -7,6 +7,9 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 /// The entry of [`AccessPolicy::nodes`] that has the tickets of all S3 gateways. No node can have this name.
 pub const GATEWAYS: &str = "gateway:";
 
+/// The annotation of a PersistentVolume that no new pod may use, with the reason.
+pub const ACCESS_ENDED: &str = "forebay.io/access-ended";
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessPolicy {
     /// By node name. Nodes that are not listed may do nothing.

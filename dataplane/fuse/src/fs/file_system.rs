@@ -44,7 +44,7 @@ const LOOKUPS: usize = 16_384;
 
 /// The file system. `B` is what keeps a backing file registered with the kernel.
 pub struct Fs<B> {
-    pub(super) vfs: Arc<Vfs>,
+    pub(crate) vfs: Arc<Vfs>,
     pub(super) root: MountRoot,
     /// The handle of its volume on Kubernetes.
     pub(crate) volume_id: Option<String>,

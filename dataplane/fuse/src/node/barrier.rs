@@ -1,4 +1,4 @@
-//! A pod that may write starts when its node has a worker, and ends when the under store has what was closed in its volume.
+//! A pod starts when the cluster has a worker, or its node if it may write. It ends when the under store has what was closed in its volume.
 //! Files that are closed meanwhile do not count, so a busy writer delays nobody for ever.
 
 use crate::{fs::Fs, kernel::backing::BackingFile};
@@ -8,7 +8,7 @@ use forebay_types::Code;
 use forebay_vfs::now_ns;
 use parking_lot::Mutex;
 use std::{collections::HashMap, sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::Status;
 
 /// How long a call waits. The kubelet reports the error, and calls again.
@@ -33,15 +33,21 @@ impl Barrier {
         })
     }
 
-    pub(super) async fn await_worker(&self) -> Result<(), Status> {
+    pub(super) async fn await_worker(&self, writes: bool) -> Result<(), Status> {
         let deadline = Instant::now() + WORKER;
-        while !self
-            .worker
-            .as_ref()
-            .is_some_and(|worker| worker.is_connected())
-        {
+        while !self.worker.as_ref().is_some_and(|it| it.is_connected()) {
+            // Without masters, a reader may still find what it needs.
+            if !writes && timeout(INTERVAL, self.fs.vfs.lacks_workers()).await != Ok(true) {
+                break;
+            }
             if Instant::now() >= deadline {
-                return Err(Status::failed_precondition("no worker runs on this node"));
+                return Err(if writes {
+                    Status::failed_precondition("no worker runs on this node")
+                } else {
+                    Status::unavailable(
+                        "the CacheCluster has no worker yet: see 'kubectl describe cachecluster'",
+                    )
+                });
             }
             sleep(INTERVAL).await;
         }

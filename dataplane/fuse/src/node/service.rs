@@ -53,9 +53,8 @@ impl FuseHost for Service {
             .0
             .served(&request.get_ref().id, |served| served.barrier.clone())
             .await
-            && request.get_ref().writes
         {
-            barrier.await_worker().await?;
+            barrier.await_worker(request.get_ref().writes).await?;
         }
         Ok(Response::new(AwaitResponse {}))
     }

@@ -48,6 +48,7 @@ pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
     );
     on_new_workers(trial)?;
     super::input::run(trial, NAME)?;
+    from_zero(trial)?;
     trial.delete(
         "default",
         &[
@@ -58,7 +59,7 @@ pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
         ],
     )?;
     Ok(format!(
-        "no node until {BYTES} bytes were loaded, and nothing fetched after that; the same on new workers"
+        "no node until {BYTES} bytes were loaded, and nothing fetched after that; the same on new workers; released without nodes"
     ))
 }
 
@@ -113,6 +114,25 @@ fn on_new_workers(trial: &Trial) -> anyhow::Result<()> {
         created <= loaded && loaded <= started,
         "created at {created}, loaded at {loaded}, started at {started}"
     );
+    Ok(())
+}
+
+/// No node has a worker. The pod loses its gate, and waits on its node for the first worker.
+fn from_zero(trial: &Trial) -> anyhow::Result<()> {
+    let kubectl = &trial.kubectl;
+    trial.delete(
+        "default",
+        &["--ignore-not-found", "job/gated", "--cascade=foreground"],
+    )?;
+    trial.cluster_on(NAME, "{pool: absent}")?;
+    await_status(trial, "warmup/gated", "conditions[0].reason", "NoNodes")?;
+    kubectl.apply(&example("gated-job", NAME)?)?;
+    await_event(trial, "NoNodes", "so that an autoscaler can add a node")?;
+    await_event(trial, "FailedMount", "has no worker yet")?;
+    trial.cluster(NAME)?;
+    kubectl.wait(&["job/gated"], "condition=Complete", 2 * PATIENCE)?;
+    let read = kubectl.run(&["logs", "job/gated"])?;
+    ensure!(read.trim() == BYTES.to_string(), "read {read}");
     Ok(())
 }
 

@@ -42,6 +42,8 @@ pub struct Facts<'a> {
 struct Group<'a> {
     name: &'a str,
     wanted: u32,
+    /// Kubernetes has counted its nodes.
+    is_counted: bool,
     serving: u32,
     /// Pods that are not ready.
     silent: Vec<&'a ObservedPod>,
@@ -119,6 +121,7 @@ fn group_of<'a>(facts: &Facts<'a>, name: &'a str, alive: &BTreeMap<&str, &Worker
     Group {
         name,
         wanted: wanted.max(0) as u32,
+        is_counted: status.is_some_and(|it| it.observed_generation.is_some()),
         serving: serving.len() as u32,
         silent,
     }
@@ -184,6 +187,13 @@ fn ready(facts: &Facts<'_>, groups: &[Group<'_>]) -> Finding {
         };
     }
     if groups.iter().all(|group| group.wanted == 0) {
+        if groups.iter().any(|group| !group.is_counted) {
+            return Finding::no(
+                READY,
+                Reason::WorkersStarting,
+                "the workers are being created",
+            );
+        }
         let message = "no group of workers selects a node: compare nodeSelector and tolerations with the labels and taints of the nodes";
         return Finding::no(READY, Reason::NoNodes, message);
     }

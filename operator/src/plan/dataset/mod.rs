@@ -14,6 +14,7 @@ mod quota;
 mod reach;
 mod reclaim;
 mod revision;
+mod revocation;
 pub mod rewrite;
 mod scratch;
 pub mod status;
@@ -225,16 +226,16 @@ fn decide(observed: &Observed<'_>) -> Plan {
             ),
         );
     };
+    let Some(message) = revocation::of_dataset(observed.dataset, cluster) else {
+        return serve(observed, cluster);
+    };
     if !is_granted(observed.dataset, cluster, observed.volume) {
-        let namespace = observed.dataset.namespace().unwrap_or_default();
-        return refused(
-            Reason::NotGranted,
-            format!(
-                "CacheCluster {wants} does not allow Datasets of namespace {namespace}: add the namespace to its spec.access.namespaces"
-            ),
-        );
+        return refused(Reason::NotGranted, message);
     }
-    serve(observed, cluster)
+    Plan {
+        findings: not_ready(Reason::NotGranted, message),
+        ..serve(observed, cluster)
+    }
 }
 
 /// Changes nothing while an object on which the Dataset depends cannot be read.
@@ -271,8 +272,8 @@ pub fn may_use(cluster: &CacheCluster, namespace: &str) -> bool {
         || access.is_some_and(|access| access.grants(namespace))
 }
 
-/// Whether a Dataset may use a cluster, or did when its volume was created: revoking access does
-/// not affect existing volumes. The volume is the only proof, because only the operator and
+/// Whether a Dataset may use a cluster, or did when its volume was created: running pods keep
+/// their mounts. The volume is the only proof, because only the operator and
 /// administrators create PersistentVolumes. The author of a Dataset can also create a claim with
 /// any labels.
 pub fn is_granted(
@@ -289,6 +290,7 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
     let names = Names::of(cluster);
     let mut plan = Plan {
         finalizer: true,
+        volume: revocation::plan(observed, cluster),
         ..Plan::default()
     };
     let fit = own_claim::plan(observed, cluster, &mut plan);
@@ -382,12 +384,12 @@ fn describe_cluster(names: &Names, what: &str) -> String {
 }
 
 fn no_workers(cluster: &CacheCluster, names: &Names) -> Finding {
-    let starting = cluster_reason(cluster).is_some_and(|r| *r == Reason::WorkersStarting);
-    let reason = if starting {
-        Reason::WorkersStarting
-    } else {
-        Reason::NoWorkers
-    };
+    let is_shown =
+        |reason: &Reason| cluster_reason(cluster).is_some_and(|it| it == reason.as_str());
+    let reason = [Reason::WorkersStarting, Reason::NoNodes]
+        .into_iter()
+        .find(is_shown);
+    let reason = reason.unwrap_or(Reason::NoWorkers);
     let message = format!("CacheCluster {} has no ready worker", names.key);
     Finding::no(READY, reason, describe_cluster(names, &message))
 }

@@ -12,7 +12,7 @@ use crate::plan::{
 };
 use forebay_crds::{CacheCluster, Dataset};
 use forebay_proto::v1::{VolumeJob, volume_job::Kind};
-use forebay_types::Ticket;
+use forebay_types::{Ticket, policy::ACCESS_ENDED};
 use k8s_openapi::{
     api::core::v1::{
         CSIPersistentVolumeSource, NodeSelector, ObjectReference, PersistentVolume,
@@ -190,6 +190,11 @@ pub(super) fn is_copying(volume: &PersistentVolume) -> bool {
         .annotations
         .as_ref()
         .is_some_and(|all| all.contains_key(COPYING))
+}
+
+/// Why no new pod may use a volume.
+pub fn access_ended(volume: &PersistentVolume) -> Option<&str> {
+    Some(volume.metadata.annotations.as_ref()?.get(ACCESS_ENDED)?)
 }
 
 /// The claim of a volume, and the ticket for the nodes that use it. `None` once the claim was deleted,

@@ -65,6 +65,7 @@ fn bound(volumes: &[Arc<PersistentVolume>]) -> impl Iterator<Item = (Key, Ticket
         volume.status.as_ref().and_then(|s| s.phase.as_deref()) == Some("Bound")
     };
     let bound = volumes.iter().filter(is_bound);
+    let bound = bound.filter(|volume| volume::access_ended(volume).is_none());
     bound.filter_map(|volume| volume::ticket(volume))
 }
 

@@ -116,7 +116,11 @@ pub fn judge(
     let obstacles = policies(pod).filter_map(|key| match find(&key) {
         Some(policy) => obstacle(&policy, pod).map(|(reason, text)| {
             (
-                timeout(&policy),
+                if reason == Reason::NoNodes {
+                    Duration::ZERO
+                } else {
+                    timeout(&policy)
+                },
                 reason,
                 format!("WarmupPolicy {}: {text}", key.name),
             )
@@ -134,6 +138,13 @@ pub fn judge(
         };
     };
     match limit.saturating_sub(age(pod, now)) {
+        _ if reason == Reason::NoNodes => Verdict {
+            wait: None,
+            reason,
+            message: format!(
+                "released without its data, so that an autoscaler can add a node: {message}"
+            ),
+        },
         Duration::ZERO => Verdict {
             wait: None,
             reason: Reason::WarmupTimedOut,
@@ -170,7 +181,12 @@ fn obstacle(policy: &WarmupPolicy, pod: &ObservedPod) -> Option<(Reason, String)
     let condition = |kind| status?.conditions.iter().find(|it| it.type_ == kind);
     let holds = |condition: &Condition| condition.status == "True";
     let loaded_as_of = status.and_then(|it| it.loaded_as_of.clone());
+    let started = status.and_then(|it| Some(it.run.as_ref()?.start_time.clone()));
+    let has_input = policy.spec.wait_for.is_none() || started > pod.creation_timestamp();
     match [READY, DEGRADED, COMPLETE].map(condition) {
+        [Some(ready), ..] if ready.reason == Reason::NoNodes && has_input => {
+            Some((Reason::NoNodes, ready.message.clone()))
+        }
         [Some(ready), ..] if !holds(ready) => waits(&ready.message),
         [_, Some(degraded), _] if holds(degraded) => {
             Some((Reason::FilesFailed, degraded.message.clone()))
@@ -232,6 +248,36 @@ mod tests {
                 (verdict.wait, verdict.reason),
                 (minutes_left.map(Duration::from_mins), reason),
                 "{names}"
+            );
+        }
+    }
+
+    #[test]
+    fn without_nodes_a_pod_waits_only_for_its_input() {
+        let time = |second| Timestamp::from_second(second).unwrap();
+        let pod = json!({"metadata": {"creationTimestamp": time(5), "annotations": {GATE: "p"}}});
+        let pod = from_value(pod).unwrap();
+        for (wait_for, started, is_released) in [
+            (None, 0, true),
+            (Some("_SUCCESS"), 0, false),
+            (Some("_SUCCESS"), 6, true),
+        ] {
+            let ready = json!({"type": READY, "status": "False", "reason": "NoNodes", "message": "", "lastTransitionTime": time(0)});
+            let run = forebay_crds::RunStatus::started(
+                1,
+                k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(time(started)),
+            );
+            let policy = json!({
+                "metadata": {},
+                "spec": {"datasetRef": {"name": "d"}, "waitFor": wait_for},
+                "status": {"conditions": [ready], "run": run},
+            });
+            let policy = Arc::new(from_value::<WarmupPolicy>(policy).unwrap());
+            let verdict = judge(&pod, |_| Some(policy.clone()), time(7));
+            assert_eq!(
+                verdict.wait.is_none(),
+                is_released,
+                "{wait_for:?} {started}"
             );
         }
     }

@@ -82,7 +82,10 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         ..Plan::default()
     };
     let mut trouble = None;
-    if let Some(run) = due.run.filter(|_| blocked.is_none()) {
+    // Masters need no worker to look for the file, and gated pods wait for that.
+    let has_no_nodes = blocked.as_ref().is_some_and(|it| it.0 == Reason::NoNodes);
+    let may_start = blocked.is_none() || has_no_nodes && policy.spec.wait_for.is_some();
+    if let Some(run) = due.run.filter(|_| may_start) {
         let call = start(observed, &run);
         let attempt = observed.attempt.filter(|a| a.call.is_as(&call));
         match attempt.and_then(|a| Some((a, a.failed.as_ref()?))) {
@@ -107,7 +110,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
     }
     let before = policy.status.as_ref();
     let run = current(observed);
-    let blocked = blocked.or(trouble);
+    let blocked = trouble.or(blocked);
     plan.findings = findings(
         observed,
         blocked,
@@ -287,6 +290,9 @@ fn blocked(observed: &Observed<'_>) -> Option<(Reason, String)> {
             ))
         }
         Some(ready) if ready.status == "True" => None,
+        Some(ready) if ready.reason == Reason::NoNodes => {
+            Some((Reason::NoNodes, ready.message.clone()))
+        }
         Some(ready) => Some((
             Reason::DatasetNotReady,
             format!("Dataset {name}: {}: {}", ready.reason, ready.message),

@@ -313,7 +313,13 @@ fn conditions_say_what_is_the_matter() {
     let empty = |c: &mut Case| {
         c.daemons.remove("gpu");
     };
-    assert_eq!(case(&empty), "!NoNodes RollingOut !NotReady");
+    assert_eq!(case(&empty), "!WorkersStarting RollingOut !NotReady");
+    let without_nodes = |c: &mut Case| {
+        for set in c.daemons.values_mut() {
+            set.status.as_mut().unwrap().desired_number_scheduled = 0;
+        }
+    };
+    assert!(case(&without_nodes).starts_with("!NoNodes"));
 }
 
 #[test]

@@ -31,7 +31,7 @@ fn conditions_say_what_is_the_matter() {
         (elsewhere(&["team"]), "!NotGranted !Waiting !NotReady"),
         (elsewhere(&["ns"]), "!Mounting Mounting !NotReady"),
         (elsewhere(&["*"]), "!Mounting Mounting !NotReady"),
-        // Existing use does not need the grant.
+        // It is still served, for the pods that run.
         (
             Case {
                 table: Some(
@@ -48,7 +48,7 @@ fn conditions_say_what_is_the_matter() {
                 volume: Some(volume("P")),
                 ..elsewhere(&[])
             },
-            "Readable !Settled !Healthy",
+            "!NotGranted !Waiting !NotReady",
         ),
         // Whoever writes the Dataset can write the claim, too.
         (
@@ -94,6 +94,14 @@ fn conditions_say_what_is_the_matter() {
                 ..Case::default()
             },
             "!WorkersStarting !Settled !NotReady",
+        ),
+        (
+            Case {
+                workers: 0,
+                cluster: Some(not_ready_for(Reason::NoNodes)),
+                ..Case::default()
+            },
+            "!NoNodes !Settled !NotReady",
         ),
         // What is wrong with its mounts comes first.
         (
@@ -245,4 +253,39 @@ fn a_store_is_replaced_while_pods_read_the_old_one() {
         (true, Reason::StoreNotFound)
     );
     assert!(!Case::default().plan().findings[0].outdated);
+}
+
+#[test]
+fn volumes_are_closed_while_their_namespace_has_no_access() {
+    let closed = |case: &Case| -> Vec<bool> {
+        let marks = case.plan().volume.into_iter().filter_map(|act| match act {
+            claim::VolumeAction::EndAccess(_, why) => Some(why.is_some()),
+            _ => None,
+        });
+        marks.collect()
+    };
+    let mut foreign = volume("Q");
+    let holder = foreign.spec.as_mut().unwrap().claim_ref.as_mut().unwrap();
+    holder.namespace = Some("team".to_owned());
+    let shared = |volume: &PersistentVolume| UserVolume {
+        volume: Arc::new(volume.clone()),
+        claim: Some(Key::new("team", "d")),
+    };
+    let mut case = Case::default();
+    assert!(closed(&case).is_empty());
+    case.user_volumes = vec![shared(&foreign)];
+    assert_eq!(closed(&case), [true]);
+
+    case.dataset.spec.access = serde_json::from_value(json!({"namespaces": ["team"]})).unwrap();
+    assert!(closed(&case).is_empty());
+    let mark = (
+        forebay_types::policy::ACCESS_ENDED.to_owned(),
+        "why".to_owned(),
+    );
+    foreign.annotations_mut().extend([mark]);
+    case.user_volumes = vec![shared(&foreign)];
+    assert_eq!(closed(&case), [false]);
+
+    case.cluster = Some(cluster("other", &[]));
+    assert_eq!(closed(&case), [true, true]);
 }

@@ -218,7 +218,7 @@ pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
             format!("waiting for Dataset {of}, which does not exist"),
         );
     };
-    // Revoking access does not affect existing volumes.
+    // An existing volume outlasts the grant, for the pods that run.
     let (access, field) = if provisions {
         (dataset.spec.provision.as_ref(), "provision")
     } else {

@@ -515,3 +515,13 @@ fn run_names_are_unique() {
         assert_eq!(Run::parse(name), None, "{name}");
     }
 }
+
+#[test]
+fn without_nodes_a_run_starts_only_to_look_for_its_file() {
+    for (spec, starts) in [(json!({}), false), (json!({"waitFor": "_SUCCESS"}), true)] {
+        let mut case = Case::new(&spec);
+        case.dataset = Some(dataset(false, "NoNodes"));
+        assert!(case.said().starts_with("!NoNodes"));
+        assert_eq!(case.starts().is_some(), starts);
+    }
+}
