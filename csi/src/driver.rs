@@ -289,7 +289,7 @@ impl Driver {
         Ok(())
     }
 
-    /// The same, each whether or not the others fail: what is left over is repaired later.
+    /// Runs all actions in order, even if some fail. What is left over is repaired later.
     async fn try_to(&self, actions: Vec<Action>) {
         for action in actions {
             if let Err(error) = self.act(action).await {

@@ -50,7 +50,8 @@ impl Store {
             .filter(|file| self.is_proven(file, reference))
     }
 
-    /// The same, but such a file is replaced with an empty one. `Busy` while it has readers. May block on a disk.
+    /// The cached file for `reference`. A file that may have the bytes of another object or version is replaced with an
+    /// empty one, or fails with `Busy` while it has readers. May block on a disk.
     pub fn get_proven_or_create(&self, reference: &FileRef) -> Result<Arc<CachedFile>, Error> {
         let FileRef { id, mount, .. } = *reference;
         if let Some(other) = self.get(id).filter(|file| !self.is_proven(file, reference)) {

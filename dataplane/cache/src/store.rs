@@ -90,7 +90,7 @@ impl Store {
         Store::open_with(config, index, Arc::new(move || policy::new(kind)))
     }
 
-    /// The same with other policies than that of the configuration.
+    /// Opens the store as `open` does, but with `policies` instead of the configured policy.
     pub fn open_with(
         config: StoreConfig,
         index: Arc<dyn Kv>,
@@ -286,8 +286,8 @@ impl Store {
         self.reserve(file, bytes, false)
     }
 
-    /// The same for a whole file, but without a call to the disk: the first write opens the file. It fails with `Busy` if
-    /// another writer has created the file on another tier by then.
+    /// A writer for a whole file that is made without a call to the disk: the first write opens the file. That write
+    /// fails with `Busy` if another writer has created the file on another tier by then.
     pub fn lazy_writer(self: &Arc<Self>, file: &Arc<CachedFile>) -> Result<PageWriter, Error> {
         self.reserve(file, 0..file.size(), true)
     }
@@ -345,7 +345,7 @@ impl Store {
         freed.unwrap_or(0)
     }
 
-    /// The same if a condition holds, which nothing can change in between.
+    /// Drops a file as `free` does, but only if `holds` is true. The file's state is locked from the check to the drop.
     pub(crate) fn free_if(
         &self,
         file: &Arc<CachedFile>,

@@ -21,7 +21,7 @@ pub(crate) fn of(mount_point: &Path) -> Result<PathBuf, Failure> {
     existing(|root| below(root, mount_point))
 }
 
-/// The same where nothing is mounted: it depends on the under stores and their paths.
+/// The default directory if there is no mount point. It depends on the under stores and their paths.
 pub(crate) fn of_mounts(mounts: &[MountSpec]) -> Result<PathBuf, Failure> {
     let stores = mounts
         .iter()

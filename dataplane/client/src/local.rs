@@ -223,8 +223,8 @@ pub trait LocalWorker: Send + Sync + 'static {
     /// Caches files that will probably be read soon, as far as readers leave room for it. Never blocks.
     fn load_ahead(&self, _files: Vec<FileRef>) {}
 
-    /// The same for a caller that can read from other workers. Returns the files of one page that the cache would not keep.
-    /// For the worker, they count as opened.
+    /// Loads files ahead for a caller that can read from other workers. Returns the files of one page that the cache
+    /// would not keep. For the worker, they count as opened.
     async fn load_or_refer(&self, files: Vec<FileRef>) -> Vec<(FileRef, Homes)> {
         self.load_ahead(files);
         Vec::new()

@@ -36,8 +36,8 @@ use tonic::{Status, transport::Channel};
 /// report that all masters are down.
 const LIMIT: Duration = Duration::from_secs(12);
 
-/// The same for callers that would not retry themselves: long enough to move a single master to
-/// another node.
+/// How long a failing call is retried for callers that would not retry themselves: long enough to move a single master
+/// to another node.
 pub const LONG_LIMIT: Duration = Duration::from_mins(1);
 
 /// Longest pause between attempts with a single master, before jitter …
@@ -164,7 +164,7 @@ impl Master {
         }
     }
 
-    /// The same masters, but calls are retried for a minute.
+    /// A client of these masters that retries calls for a minute.
     #[must_use]
     pub fn patient(&self) -> Master {
         Master {

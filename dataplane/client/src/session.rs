@@ -64,7 +64,7 @@ impl Session {
         })
     }
 
-    /// The same session, but operations are retried for a minute.
+    /// A handle of this session that retries operations for a minute.
     #[must_use]
     pub fn patient(&self) -> Session {
         Session {
@@ -111,7 +111,8 @@ impl Session {
         Ok(applied.attr.map(Attr::from))
     }
 
-    /// The same for a client that caches attributes: the answer may contain those of the changed directory.
+    /// Applies an operation once, for a client that caches attributes. Unlike that of `apply`, the answer may contain
+    /// the attributes of the changed directory.
     pub async fn apply_with_directory(
         &self,
         op: Op,

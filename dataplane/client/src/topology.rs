@@ -81,7 +81,7 @@ impl Topology {
         self.version
     }
 
-    /// The same workers for a process in another zone.
+    /// This topology as a process in `zone` sees it.
     #[must_use]
     pub fn seen_from(&self, zone: &v1::Zone) -> Topology {
         Topology {

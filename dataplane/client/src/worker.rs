@@ -46,22 +46,22 @@ impl WorkerPool {
         WorkerDataClient::new(self.channel(address)).max_decoding_message_size(MAX_MESSAGE)
     }
 
-    /// The same for replicas of dirty files.
+    /// The client for replicas of dirty files on the worker at `address`.
     pub fn replication(&self, address: &Address) -> ReplicationClient<Channel> {
         ReplicationClient::new(self.channel(address))
     }
 
-    /// The same for files that could not be uploaded.
+    /// The client for files that the worker at `address` could not upload.
     pub fn unsent(&self, address: &Address) -> UnsentClient<Channel> {
         UnsentClient::new(self.channel(address))
     }
 
-    /// The same for copies between under stores.
+    /// The client that has the worker at `address` copy between under stores.
     pub fn copies(&self, address: &Address) -> CopiesClient<Channel> {
         CopiesClient::new(self.channel(address))
     }
 
-    /// The same for what the console shows.
+    /// The client that asks the worker at `address` for what the console shows.
     pub fn insight(&self, address: &Address) -> WorkerInsightClient<Channel> {
         WorkerInsightClient::new(self.channel(address))
     }

@@ -69,7 +69,7 @@ pub(crate) fn from(Error { code, message }: Error) -> S3Error {
     S3Error::with_message(code, message + remedy)
 }
 
-/// The same for a change, where `Stale` means that its condition does not hold.
+/// The S3 error for a failed change, where `Stale` means that its condition does not hold.
 pub(crate) fn of_change(error: Error) -> S3Error {
     match error.code {
         Code::Stale => S3Error::with_message(
@@ -80,7 +80,7 @@ pub(crate) fn of_change(error: Error) -> S3Error {
     }
 }
 
-/// The same for a request about a multipart upload.
+/// The S3 error for a failed request about a multipart upload.
 pub(crate) fn of_upload(error: Error) -> S3Error {
     match error.code {
         Code::NotFound => S3Error::with_message(

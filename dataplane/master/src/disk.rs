@@ -89,7 +89,7 @@ impl Disk {
         }
     }
 
-    /// The same for the result of a comparison, if it adds any.
+    /// Fails if the result of a comparison adds names while no names may be added.
     pub(crate) fn admit(&self, meta: &Meta, command: &Command) -> Result<()> {
         let Err(full) = self.require_room() else {
             return Ok(());

@@ -75,7 +75,7 @@ impl Namespace {
         })
     }
 
-    /// The same for entries with references, and [`Setting::digest`].
+    /// The tags of entries with references, and the [`Setting::digest`] of their directory.
     pub(crate) fn tags(&self, dir: Ino, entries: &[DirEntry]) -> Result<(Vec<Option<Tag>>, u64)> {
         let setting = self.setting(dir)?;
         let live = self.live.files(self.meta(), setting.mount);

@@ -32,7 +32,7 @@ pub trait Journal: Clock {
     /// durable and applied here, with a reply to each.
     async fn propose_all(&self, commands: Vec<(Option<RequestId>, Command)>) -> Result<Vec<Reply>>;
 
-    /// The same for one command of the master itself.
+    /// Proposes one command of the master itself. Resolves when it is durable and applied here.
     async fn propose(&self, command: Command) -> Result<Reply> {
         match self.propose_all(vec![(None, command)]).await?.pop() {
             Some(Reply::Refused { code, reason }) => Err(Error::new(code, reason)),
@@ -77,7 +77,7 @@ pub trait Workers: Send + Sync {
     /// Resolves when those of the previous leader have had time to register.
     async fn settled(&self);
 
-    /// The same, once there is one.
+    /// Resolves when the workers have had time to register, and at least one is live.
     async fn staffed(&self);
 
     /// Resolves when each has sent a heartbeat since the call, or counts as dead.

@@ -209,7 +209,7 @@ impl Sync {
         Ok(self.freshness(dir, &self.context.dir_state(dir)?)?.lease())
     }
 
-    /// The same for one name of the directory.
+    /// How long one name of a directory may be cached. Asks the under store first if necessary.
     pub async fn name(&self, dir: Ino, name: &Name) -> Result<Duration> {
         self.freeze(dir).await?;
         if let Some(lease) = self.name_now(dir, name)? {
@@ -245,8 +245,8 @@ impl Sync {
         (!self.comparisons.is_long(dir)).then(|| self.listings.list_if_short(dir))
     }
 
-    /// The same before anybody needs the directory, unless it is being listed or known to fail. The returned future
-    /// only waits.
+    /// Starts the first listing of a directory before anybody needs it, unless it is being listed or known to fail. The
+    /// returned future only waits.
     pub(super) fn list_ahead(&self, dir: Ino) -> impl Future<Output = Result<()>> + use<> {
         let running = self.listings.current(dir);
         let may_succeed = self
@@ -412,7 +412,8 @@ impl Sync {
         self.names.compare(key, Join::fresh()).result().await
     }
 
-    /// The same after the store has shown another version than the metadata has, which expires its directory.
+    /// Compares a name with the under store after that has shown another version than the metadata has. Such a surprise
+    /// expires the directory.
     pub async fn compare_surprising(&self, dir: Ino, name: &Name) -> Result<()> {
         let changes = self.compare_name(dir, name).await?;
         self.surprised(dir, changes).await;

@@ -167,7 +167,7 @@ impl Namespace {
         Ok((self.meta.lookup(parent, name)?, lease))
     }
 
-    /// The same for a program that acts on the answer: the store is asked if the name is strict.
+    /// Looks up a name for a program that acts on the answer: the store is asked if the name is strict.
     pub async fn lookup_strictly(
         &self,
         parent: Ino,
@@ -245,7 +245,7 @@ impl Namespace {
         self.opened(dir, lease)
     }
 
-    /// The same for a program that acts on the listing. See [`Sync::directory_strictly`].
+    /// Opens a directory for a program that acts on the listing. See [`Sync::directory_strictly`].
     pub async fn open_dir_strictly(
         &self,
         dir: Ino,
@@ -379,8 +379,8 @@ impl Namespace {
         self.require_writable(&file).map(|()| file)
     }
 
-    /// The same as [`Namespace::file`] for a client that is going to replace the content. It has the key of its name,
-    /// wherever its bytes are.
+    /// The reference of a file for a client that is going to replace the content. Unlike that of [`Namespace::file`],
+    /// it has the key of the file's name, wherever the bytes are.
     pub fn file_to_write(&self, ino: Ino, open: bool) -> Result<FileRef> {
         let mut file = self.file(ino, open)?;
         if self.meta.is_elsewhere(ino)?

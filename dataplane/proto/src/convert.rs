@@ -239,7 +239,7 @@ impl From<v1::ScratchContent> for types::ScratchContent {
     }
 }
 
-/// The same failure within a stream of answers.
+/// Turns a failed status into a refusal within a stream of answers.
 pub fn refusal(status: &Status) -> v1::Refusal {
     v1::Refusal {
         code: u32::from(code_of(status) as u8),

@@ -16,7 +16,7 @@ pub enum Special {
     Socket,
     /// With its device number, as FUSE encodes it.
     CharacterDevice(u32),
-    /// The same.
+    /// With its device number, as FUSE encodes it.
     BlockDevice(u32),
 }
 

@@ -45,7 +45,7 @@ impl MountSpec {
 }
 
 impl<C: PartialEq> MountSpec<C> {
-    /// The same mount with other credentials.
+    /// This mount with other credentials.
     pub fn with<D>(self, credentials: Option<D>) -> MountSpec<D> {
         MountSpec {
             path: self.path,

@@ -142,7 +142,7 @@ pub async fn copy_object(
     Ok(copy_or_find(store, object, key).await?.0)
 }
 
-/// The same, and whether this call has made the copy.
+/// Copies an object as `copy_object` does. Also returns whether this call has made the copy.
 async fn copy_or_find(
     store: &dyn UnderStore,
     object: &Object,

@@ -48,8 +48,8 @@ impl Error {
         self.code
     }
 
-    /// The same for requests about keys, where `NotFound` would mean that a key is missing: here the store
-    /// itself is.
+    /// Turns a missing store into `Unavailable`, for requests about keys, where `NotFound` would mean that a key is
+    /// missing.
     pub(crate) fn into_unavailable(self) -> Error {
         match self.code {
             Code::NotFound | Code::NotDirectory => Error {

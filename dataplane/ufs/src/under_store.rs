@@ -188,7 +188,8 @@ pub trait UnderStore: Any + Send + Sync {
     /// The current version of `key`.
     async fn stat(&self, key: &[u8]) -> Result<Object>;
 
-    /// The same with one request. `None` is no proof of absence, so it must not remove a name.
+    /// The current version of `key`, found with one request. `None` is no proof of absence, so it must not remove a
+    /// name.
     async fn head(&self, key: &[u8]) -> Result<Option<Object>> {
         match self.stat(key).await {
             Err(error) if error.code == Code::NotFound => Ok(None),

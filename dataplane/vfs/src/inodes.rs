@@ -15,7 +15,7 @@ impl Vfs {
         found.map_err(|error| self.unless_lost(parent, error))
     }
 
-    /// The same as [`Namespace::lookup_strictly`](crate::Namespace::lookup_strictly) gives it.
+    /// A name in a directory, as [`Namespace::lookup_strictly`](crate::Namespace::lookup_strictly) gives it.
     pub(crate) async fn lookup_strictly(
         &self,
         parent: Ino,

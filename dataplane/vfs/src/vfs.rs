@@ -261,7 +261,7 @@ impl Vfs {
         }
     }
 
-    /// The same for as long as the result lives.
+    /// Opens a file for reading, for as long as the result lives.
     pub(crate) async fn open_file(
         self: &Arc<Vfs>,
         ino: Ino,
@@ -320,7 +320,7 @@ impl Vfs {
         self.confirm_version(handle).await
     }
 
-    /// The same for a handle that knows whether its file is whole.
+    /// Makes sure that the file was not replaced, as `confirm` does, for a handle that knows whether its file is whole.
     async fn confirm_version(&self, handle: &ReadHandle) -> Result<()> {
         let (file, size) = (handle.file(), handle.file().size());
         if handle.is_stale() {
@@ -451,7 +451,8 @@ impl Vfs {
         }
     }
 
-    /// The same, but `None` only if the cache does not take the range.
+    /// The cached file, once it has a range. Unlike `fill`, this returns `None` only if the cache does not take the
+    /// range.
     async fn try_fill<'a>(
         &self,
         handle: &'a ReadHandle,
@@ -538,7 +539,7 @@ impl Vfs {
         )
     }
 
-    /// The same of a file that is open: later opens are refused.
+    /// Handles a replaced content as `stale` does, for a file that is open: later opens are refused.
     fn stale_handle(&self, handle: &ReadHandle) -> Error {
         handle.set_stale();
         self.stale(handle.file())

@@ -84,7 +84,7 @@ impl Forebay {
         Ok(Forebay::at(&forebay()?, subcommand))
     }
 
-    /// The same with another program than the built one.
+    /// `program SUBCOMMAND`, without any credentials of the caller's environment.
     pub fn at(program: &Path, subcommand: &str) -> Forebay {
         let mut command = Command::new(program);
         command.arg(subcommand);
@@ -350,7 +350,7 @@ impl Local {
         Local::configured(command.arg(mount_point).args(uris), mount_point)
     }
 
-    /// The same with a command that already says what it mounts at `mount_point`.
+    /// Starts a command that already says what it mounts at `mount_point`, and waits until the mount serves.
     pub fn configured(command: Forebay, mount_point: &Path) -> anyhow::Result<Local> {
         let process = command.spawn()?;
         let mut local = Local {

@@ -49,7 +49,7 @@ impl TlsCluster {
         TlsCluster::with(dir, Some(Authority::generate()?))
     }
 
-    /// The same without certificates, for comparison.
+    /// Starts a master without certificates, for comparison.
     pub fn in_clear_text(dir: &Path) -> anyhow::Result<TlsCluster> {
         TlsCluster::with(dir, None)
     }

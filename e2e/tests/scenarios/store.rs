@@ -42,7 +42,7 @@ impl Store {
         modes.flat_map(Store::both)
     }
 
-    /// The same, and a scratch mount.
+    /// A bucket and a directory in both write modes, and a scratch mount.
     pub(crate) fn with_scratch() -> impl Iterator<Item = Store> {
         Store::all().chain([Store::scratch()])
     }

@@ -98,12 +98,12 @@ impl World {
         self.local_of(tier, more, &[&format!("s3://{BUCKET}")])
     }
 
-    /// The same with other URIs.
+    /// Starts `forebay local` as `local` does, but mounts `uris`.
     pub(crate) fn local_of(&self, tier: &str, more: &[&str], uris: &[&str]) -> Local {
         self.start(self.with_store("local"), tier, more, uris)
     }
 
-    /// The same without the bucket's endpoint and credentials.
+    /// Starts `forebay local` on `uris`, without the bucket's endpoint and credentials.
     pub(crate) fn local_of_files(&self, tier: &str, more: &[&str], uris: &[&str]) -> Local {
         self.start(Forebay::new("local").unwrap(), tier, more, uris)
     }

@@ -59,7 +59,7 @@ pub struct View {
     pub disks: BTreeMap<u64, Disk>,
     /// Whether the leader has got the keys of gateways since it leads.
     pub has_gateway_access: bool,
-    /// The same for the pods of volumes.
+    /// Whether the leader has got the pods of volumes since it leads.
     pub has_volume_pods: bool,
     pub warmups: Warmups,
     /// By node.

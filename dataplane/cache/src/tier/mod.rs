@@ -51,7 +51,7 @@ pub(crate) struct Tier {
     device: RwLock<Arc<Device>>,
     /// Bytes of cached pages.
     used: AtomicU64,
-    /// The same in whole blocks.
+    /// Bytes of cached pages, rounded up to whole blocks.
     occupied: AtomicU64,
     /// Bytes reserved for writers.
     reserved: AtomicU64,

@@ -139,7 +139,7 @@ impl<B: Backing> Fs<B> {
         }
     }
 
-    /// The same, but programs can write.
+    /// Makes this file system writable.
     pub(crate) async fn writable(self, with: Writable) -> anyhow::Result<Fs<B>> {
         let left_settings = Settings::read(&with.nodes);
         let settings = match left_settings {

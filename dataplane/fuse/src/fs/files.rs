@@ -117,7 +117,7 @@ impl<B: Backing> Fs<B> {
             .await
     }
 
-    /// The same. `may_move_on`: the node may get the version that has replaced its own.
+    /// Opens a writer of a node, as `edit` does. `may_move_on`: the node may get the version that has replaced its own.
     pub(super) async fn edit_from(
         &self,
         node: Ino,

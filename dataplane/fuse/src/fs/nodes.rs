@@ -210,7 +210,7 @@ impl Nodes {
         self.0.lock().node(ino)
     }
 
-    /// The same, without counting as a use.
+    /// The node of a file. Unlike `node`, this does not count as a use.
     pub(super) fn peek(&self, ino: Ino) -> Ino {
         self.0.lock().peek(ino)
     }

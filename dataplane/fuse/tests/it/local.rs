@@ -38,7 +38,7 @@ pub(crate) enum Conduct {
     NoSpace,
     /// The under store has another content: said at open.
     StaleAtOpen,
-    /// The same, said at the first read.
+    /// The under store has another content: said at the first read.
     StaleAtRead,
     /// It can neither open it nor reach its store.
     Unreachable,

@@ -324,7 +324,7 @@ pub(super) fn changeable(txn: &Txn, dir: &InodeRow, outer: Ino) -> Result<Owner,
     }
 }
 
-/// The same, and that the directory belongs to an under store.
+/// Checks that clients may change the directory, and that it belongs to an under store.
 pub(super) fn stored(txn: &Txn, dir: Ino) -> Result<Owner, Fault> {
     let owner = writable(txn, dir)?;
     if !owner.is_scratch() {

@@ -216,7 +216,7 @@ fn renamed(txn: &Txn, old: &InodeRow, ino: Ino) -> Details {
     }
 }
 
-/// The same for a directory. What is below is found again when it is listed.
+/// Moves a directory of an under store, as `move_content` does a file. What is below is found again when it is listed.
 pub(super) fn move_directory(txn: &mut Txn, from: Entry, to: Entry) -> Result<Reply, Fault> {
     let (source, target) = (writable(txn, from.0)?, stored(txn, to.0)?);
     let moved = txn.edge(from.0, from.1)?;

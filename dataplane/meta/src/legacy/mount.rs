@@ -17,7 +17,7 @@ pub struct Spec {
 }
 
 impl Spec {
-    /// The same mount in today's form.
+    /// Converts this mount to the current `MountSpec`.
     pub(super) fn current(&self) -> MountSpec {
         let mut options = self.options.clone();
         let credentials = options.remove(CREDENTIALS);

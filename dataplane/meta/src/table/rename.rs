@@ -134,7 +134,7 @@ impl Renames {
         all.find_map(|(dir, rename)| Some((*dir, rename, rename.rest(mount, key)?)))
     }
 
-    /// The same if the key is read at its new place.
+    /// The rename that `of` finds for a key, but only if the key is already read at its new place.
     pub(crate) fn switched<'a>(
         &self,
         mount: MountId,

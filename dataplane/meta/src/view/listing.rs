@@ -40,8 +40,8 @@ impl Meta {
         self.read_rows((dir, after), limit, |ino, row| self.shown(ino, row))
     }
 
-    /// The same with the fingerprints of files, unless a background rename may be changing them: then use
-    /// [`Meta::file_ref`].
+    /// Reads entries as `read_dir` does, with the fingerprints of files. These are left out while a background rename
+    /// may be changing them: then use [`Meta::file_ref`].
     pub fn read_contents(
         &self,
         dir: Ino,

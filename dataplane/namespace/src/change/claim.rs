@@ -90,7 +90,7 @@ impl Held<'_> {
 pub enum Earlier<'a> {
     /// The changes of names, so that the tree shows what they did.
     Names(&'a [Place<'a>]),
-    /// The same for a key.
+    /// The changes of a key, so that the tree shows what they did.
     Changes(Key<'a>),
     /// The requests that may still hit a key, and the changes that they have held up.
     Requests(Key<'a>),

@@ -133,7 +133,7 @@ pub enum CopyTo<'a> {
         to: Key<'a>,
         headers: &'a Headers,
     },
-    /// The same from a range to a part.
+    /// By the store, from a range to a part of an upload.
     ToPart {
         source: (&'a FileRef, &'a Description),
         range: Range<u64>,

@@ -52,7 +52,7 @@ pub fn other_rows(meta: &Meta, mount: MountId) -> Vec<DirtyFiles> {
     rows.map(report).collect()
 }
 
-/// The same by the heartbeats so far.
+/// The dirty files that may be below a path, according to the heartbeats so far.
 pub fn reported_below(
     mounts: &Mounts,
     of_mount: impl Fn(MountId) -> Vec<DirtyFiles>,

@@ -101,7 +101,7 @@ impl KeyChanges {
         Err(contended())
     }
 
-    /// The same for a file. What is in its way may be gone in the under store.
+    /// Finds the place of a file in the tree and in the under store. What is in its way may be gone in the under store.
     pub(super) async fn find_file(&self, path: &[u8]) -> Result<(Spot, Target)> {
         let find = || async {
             let (spot, target) = self.find(path).await?;
@@ -129,7 +129,7 @@ impl KeyChanges {
         Ok(target)
     }
 
-    /// The same for a new file.
+    /// Where the under store gets a new file, whose key need not be a path.
     pub(super) async fn target_of_file(&self, path: &[u8]) -> Result<Target> {
         if is_odd(path) {
             return self.target(path).await;
@@ -258,8 +258,8 @@ impl KeyChanges {
         Err(contended())
     }
 
-    /// The same for what was stored under the lock of its key. No earlier request can have hit that, so what has replaced or
-    /// removed it came later, and stays.
+    /// Publishes what was stored under the lock of its key. No earlier request can have hit that object, so what has
+    /// replaced or removed it came later, and stays.
     pub(super) async fn publish_once(&self, path: &[u8], stored: Stored<'_>) -> Result<KeyEntry> {
         let replaced = stored.entry(self.journal.now_ns());
         match self.publish(path, stored).await {

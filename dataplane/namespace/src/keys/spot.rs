@@ -26,7 +26,7 @@ pub(super) struct Spot {
     pub(super) present: Option<Attr>,
 }
 
-/// The same in the under store of a writable mount.
+/// The place of a path in the under store of a writable mount.
 pub(super) struct Target {
     pub(super) mount: MountId,
     pub(super) key: Bytes,

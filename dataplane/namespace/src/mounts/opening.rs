@@ -14,7 +14,7 @@ pub enum Unreachable {
     Fail,
     /// Log it, and retry when the store is needed.
     Tolerate,
-    /// The same only for a hub, whose cached files cannot be outdated once the commit is known.
+    /// Like `Tolerate`, but only for a hub, whose cached files cannot be outdated once the commit is known.
     TolerateHubs,
 }
 

@@ -17,7 +17,7 @@ pub(super) async fn find(store: &dyn UnderStore, key: &[u8]) -> Result<Option<Uf
     find_beside(store, key, object).await
 }
 
-/// The same for a key that a listing has lacked. That it is still missing needs no further proof.
+/// What `find` returns, for a key that a listing has lacked. That it is still missing needs no further proof.
 pub(super) async fn find_new(store: &dyn UnderStore, key: &[u8]) -> Result<Option<UfsKind>> {
     find_beside(store, key, store.head(key)).await
 }

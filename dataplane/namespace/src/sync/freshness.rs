@@ -34,7 +34,8 @@ pub(super) fn limited(pages: u64, per_minute: u32, unchanged: Option<Duration>) 
 /// How long before it is due a directory in steady use is listed, with an interval of a minute or more.
 const EARLY: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(15)];
 
-/// The same for any interval. Directories that are due together differ by their `lot`, and long ones get time for their pages.
+/// How long before it is due a directory in steady use is listed, for any interval. Directories that are due together
+/// differ by their `lot`, and long ones get time for their pages.
 pub(super) fn early(interval: Duration, pages: u32, lot: u64) -> Duration {
     let [least, most] = EARLY;
     let spread = least + most.saturating_sub(least) * (lot % 101) as u32 / 100;

@@ -71,7 +71,7 @@ impl Demand {
         true
     }
 
-    /// The same, but returns whether to request a page.
+    /// Counts a wait for a directory. Returns whether to request a page.
     fn waited(&mut self, dir: Ino, now: Instant) -> bool {
         let pays = self.count(dir, now) && self.waits >= RECOGNIZED && self.running < AT_ONCE;
         self.running += u32::from(pays);

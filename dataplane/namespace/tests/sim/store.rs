@@ -75,7 +75,7 @@ impl Store {
         }
     }
 
-    /// The same objects for another process.
+    /// Opens this store for another process, which sees its objects.
     pub(crate) fn open(&self) -> Arc<dyn UnderStore> {
         Arc::new(Store {
             unanswered: Arc::default(),
@@ -102,7 +102,7 @@ impl Store {
         );
     }
 
-    /// The same for a deletion.
+    /// Deletes an object, as a program beside Forebay does it.
     pub(crate) fn unset(&self, key: &str) {
         self.take(&mut self.objects.lock(), key.as_bytes());
     }

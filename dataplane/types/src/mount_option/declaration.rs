@@ -90,13 +90,13 @@ impl StoreOption {
         }
     }
 
-    /// The same, but unknown to versions below this feature level.
+    /// Makes the option unknown to versions below this feature level.
     #[must_use]
     pub const fn since(self, level: Level) -> StoreOption {
         StoreOption { level, ..self }
     }
 
-    /// The same, deciding to which service credentials are sent.
+    /// Marks the option as one that decides to which service credentials are sent.
     #[must_use]
     pub const fn selects_service(self) -> StoreOption {
         StoreOption {
@@ -105,7 +105,7 @@ impl StoreOption {
         }
     }
 
-    /// The same, but not for Datasets.
+    /// Forbids the option in Datasets.
     #[must_use]
     pub const fn not_in_datasets(self) -> StoreOption {
         StoreOption {

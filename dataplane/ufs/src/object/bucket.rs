@@ -95,7 +95,7 @@ impl Bucket {
         self.send_by(&*route.protocol, &route.client, request).await
     }
 
-    /// The same with any client.
+    /// Signs a request with `protocol`, and sends it with `client`.
     pub(super) async fn send_by(
         &self,
         protocol: &dyn super::protocol::Protocol,

@@ -85,7 +85,7 @@ pub(crate) fn failure(protocol: &dyn Protocol, refusal: &Refusal<'_>) -> Failure
 pub(crate) enum Adaptation {
     /// Nothing.
     None,
-    /// The same request can succeed now.
+    /// The refused request can succeed now if it is repeated.
     Repeat,
     /// The bucket is at another host.
     Move(Arc<Route>),

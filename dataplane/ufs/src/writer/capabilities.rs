@@ -17,7 +17,7 @@ pub struct Capabilities {
     pub creates_exclusively: bool,
     /// A deletion is known to destroy no other version of its object, however late it arrives.
     pub has_safe_deletes: bool,
-    /// The same for a rename.
+    /// A rename is known to destroy no other version of its object, however late it arrives.
     pub has_safe_renames: bool,
     /// Its objects have tags. Otherwise those of a new object are ignored.
     pub has_tags: bool,

@@ -170,7 +170,7 @@ pub fn writer_of(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
     store.writer().ok_or_else(none)
 }
 
-/// The same for the request of a gateway's client.
+/// The writer for the request of a gateway's client. Fails if the store can only be read, or serves no gateways.
 pub fn writer_for_gateway(store: &dyn UnderStore) -> Result<&dyn StoreWriter> {
     let writer = writer_of(store)?;
     if writer.capabilities().serves_gateways {

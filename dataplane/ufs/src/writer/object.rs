@@ -96,7 +96,7 @@ impl<'a> NewObject<'a> {
         }
     }
 
-    /// The same, with the properties of an original.
+    /// Gives the new object the properties of an original.
     #[must_use]
     pub fn copy_of(self, original: &'a Description) -> NewObject<'a> {
         NewObject {
@@ -123,7 +123,8 @@ pub enum CopySource<'a> {
         key: &'a [u8],
         condition: &'a Precondition,
     },
-    /// The same for the client of a gateway, which chooses the headers. The copy replaces whatever has its key.
+    /// An object that is copied for the client of a gateway, which chooses the headers. The copy replaces whatever has
+    /// its key.
     Described(&'a Description, &'a Headers),
 }
 

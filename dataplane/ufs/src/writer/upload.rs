@@ -59,7 +59,7 @@ impl Upload {
 /// Where the bytes of a part come from.
 pub enum PartContent<'a> {
     Sent(Content<'a>),
-    /// The same for a caller that reads the object back: without a checksum, unless the store demands one.
+    /// Bytes from a caller that reads the object back. They are sent without a checksum, unless the store demands one.
     Unchecked(Bytes),
     /// The store copies them. Some stores do not compare the version, so the caller checks it afterwards.
     Copied {

@@ -491,7 +491,8 @@ impl Draft {
         dir.map_or(Ok(()), |dir| self.context.check_locks(dir))
     }
 
-    /// The same, but waits through a short outage of the masters.
+    /// Fails if this node may have lost a lock in the draft's directory, but waits through a short outage of the
+    /// masters.
     pub(crate) async fn await_locks(&self) -> Result<()> {
         let dir = self.state.lock().record.place.as_ref().map(|(dir, _)| *dir);
         match dir {

@@ -75,7 +75,7 @@ impl Draft {
         result
     }
 
-    /// The same for one that waits for nothing.
+    /// Makes a change that waits for nothing, and reports it before the caller learns of it.
     pub(crate) async fn update<'a, T>(
         self: &'a Arc<Draft>,
         act: impl FnOnce(Changing<'a>) -> T,
@@ -83,7 +83,7 @@ impl Draft {
         self.change(|it| ready(act(it))).await
     }
 
-    /// The same for one in its turn.
+    /// Makes a change in the draft's `Turn`, and reports it before the caller learns of it.
     pub(crate) async fn in_turn<'a, F: Future>(
         self: &'a Arc<Draft>,
         act: impl FnOnce(Turn<'a>) -> F,
@@ -149,7 +149,7 @@ impl<'a> Changing<'a> {
     }
 }
 
-/// The same while nobody else persists or copies it, or changes its name.
+/// A draft while it is changed, and while nobody else persists or copies it, or changes its name.
 pub(crate) struct Turn<'a> {
     changing: Changing<'a>,
     _alone: MutexGuard<'a, ()>,

@@ -167,8 +167,8 @@ impl Changing<'_> {
         self.persist_unless(|_| false).await
     }
 
-    /// The same for a dirty file that no program waits for. While it is open, it is persisted as it was last saved, with the changes
-    /// in place since.
+    /// Persists a dirty file that no program waits for. While it is open, it is persisted as it was last saved, with
+    /// the changes in place since.
     pub(crate) async fn persist_dirty(self) -> Result<()> {
         if self.writers() == 0 {
             self.persist_unless(|draft| draft.writers() > 0).await

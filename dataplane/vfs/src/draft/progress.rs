@@ -102,7 +102,7 @@ impl Tie {
 pub(super) enum Event {
     /// Bytes or the size have changed.
     Wrote,
-    /// The same, and all earlier bytes are known to be as they were.
+    /// Bytes or the size have changed, and all earlier bytes are known to be as they were.
     Appended,
     /// The size was set to 0.
     Emptied,
@@ -122,7 +122,7 @@ pub(super) enum Event {
     Replaced,
     /// The draft continues with a later published version.
     Outdated,
-    /// The same, although it has changes.
+    /// The draft continues with a later published version, although it has changes.
     Discarded,
     /// The under store has a version under its name that it continues, or nothing.
     Based {

@@ -110,7 +110,7 @@ impl Drafts {
         }
     }
 
-    /// The same for a scratch file under any of its names.
+    /// The draft of a scratch file under any of its names. It is chosen as in `find`.
     pub(crate) fn with_serial(&self, serial: Ino, or_read: bool) -> Option<Arc<Draft>> {
         let table = self.table.lock();
         best(table.values().filter(|it| it.has_serial(serial)), or_read)

@@ -28,7 +28,7 @@ impl Namespace {
         }
     }
 
-    /// The same without the cache, because a directory can become one of a table at any time.
+    /// The behavior of an inode's mount. Bypasses the cache, because a directory can become one of a table at any time.
     pub(crate) async fn present_behavior(&self, ino: Ino) -> Result<BehaviorResponse> {
         let view = &self.view;
         let known = self.view.behaviors.0.get(&ino);

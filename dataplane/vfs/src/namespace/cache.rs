@@ -484,7 +484,7 @@ impl MetaCache {
         self.invalidate_up_to(changes, UNKNOWN_INDEX);
     }
 
-    /// The same for changes whose index in the journal is `index` at most.
+    /// Removes the answers that the changes concern. The index of these changes in the journal is `index` at most.
     pub(super) fn invalidate_up_to(&self, changes: &[MetadataChange], index: u64) {
         let mut order = self.order.lock();
 

@@ -145,7 +145,7 @@ impl Namespace {
         Namespace::new(master, UNCACHED)
     }
 
-    /// The same for a command that also applies operations.
+    /// Adds a session, for a command that also applies operations.
     #[must_use]
     pub fn with_session(self, session: Session) -> Namespace {
         let session = Some(session);
@@ -193,7 +193,8 @@ impl Namespace {
         self.view.progress.lost_below()
     }
 
-    /// The same, but if a broken `Watch` stream may not have reported a loss that `matters`, it waits briefly for that.
+    /// The first inode since the masters last lost their state, as in `lost_below`. If a broken `Watch` stream may not
+    /// have reported a loss that `matters`, this waits briefly for the report.
     pub(crate) async fn confirm_loss(&self, matters: impl FnOnce() -> bool) -> Ino {
         if self.view.progress.is_broken() && matters() {
             Box::pin(self.view.progress.resumed()).await;

@@ -25,8 +25,8 @@ const BACKLOG: usize = 4_096;
 pub enum Invalidation {
     /// A name in a directory, and the directory's listing.
     Entry(Ino, Name),
-    /// The same for a name that an operation of this session has changed. Such a change may also come as
-    /// [`Invalidation::Entry`], but a change of others never comes as this.
+    /// A name that this session has changed. Such a change may also arrive as [`Invalidation::Entry`]. Changes by other
+    /// sessions never arrive as `OwnEntry`.
     OwnEntry(Ino, Name),
     /// An inode's attributes and data.
     Inode(Ino),

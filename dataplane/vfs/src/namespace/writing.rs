@@ -16,7 +16,8 @@ impl Namespace {
         after_renames(|| self.try_new_file(dir, name, None)).await
     }
 
-    /// The same with a write lease. `Renaming`: the key is about to change.
+    /// Where the under store gets a new file of a directory, with a write lease. `Renaming`: the key is about to
+    /// change.
     pub(crate) async fn try_new_file(
         &self,
         dir: Ino,

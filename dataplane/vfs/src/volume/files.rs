@@ -36,7 +36,7 @@ impl Volume {
         self.start_new(id, new, false).await
     }
 
-    /// The same even if another node has just taken the name. Then the file ends as a conflict copy.
+    /// Creates a file even if another node has just taken the name. Then the file ends as a conflict copy.
     pub async fn create_anyway(&self, id: DraftId, new: NewFile) -> Result<Writer> {
         self.start_new(id, new, true).await
     }
@@ -184,7 +184,7 @@ impl Volume {
         Ok(self.locate_with(ino, false).await?.0)
     }
 
-    /// The same, and with `is_leased` a lease on its directory.
+    /// Locates a published file as `locate` does. With `is_leased`, it also gets a lease on the file's directory.
     async fn locate_with(
         &self,
         ino: Ino,

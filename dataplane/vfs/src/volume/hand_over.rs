@@ -106,7 +106,7 @@ impl Volume {
         Ok(())
     }
 
-    /// The same file, without its name if that no longer leads to it. `serial`: the number that it has now.
+    /// Returns `file`, without its name if that no longer leads to it. `serial`: the number that it has now.
     pub(super) async fn unless_renamed(&self, file: LockedFile, serial: Ino) -> Result<LockedFile> {
         let found = match self.lookup(file.dir, &file.name).await {
             Err(error) if error.code.is_transient() => return Err(error),

@@ -75,7 +75,8 @@ impl Volume {
         self.look_up(dir, name, self.vfs().lookup(dir, name)).await
     }
 
-    /// The same for a program that acts on the answer. In a table directory, the store is asked for a missing name or a marker.
+    /// Looks up a name for a program that acts on the answer. In a table directory, the store is asked for a missing
+    /// name or a marker.
     pub async fn lookup_strictly(&self, dir: Ino, name: &Name) -> Result<Leased<Option<Entry>>> {
         self.look_up(dir, name, self.vfs().lookup_strictly(dir, name))
             .await
@@ -127,7 +128,7 @@ impl Volume {
             .await
     }
 
-    /// The same for a program that acts on the listing. A strict directory is listed in the store.
+    /// Lists a directory for a program that acts on the listing. A strict directory is listed in the store.
     pub async fn read_dir_strictly(
         &self,
         dir: Ino,

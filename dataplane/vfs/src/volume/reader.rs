@@ -36,12 +36,12 @@ impl Volume {
         Some(Reader(Source::Draft(self.clone(), draft)))
     }
 
-    /// The same. If there is none, the published file `ino` becomes that draft without being fetched.
+    /// Opens a draft. If there is none, the published file `ino` becomes that draft without being fetched.
     pub async fn follow(&self, id: DraftId, ino: Ino) -> Result<Reader> {
         self.open_or_start(id, self.locate(ino)).await
     }
 
-    /// The same for the file with a name, as far as it is known here: the store is not asked.
+    /// Opens a draft as `follow` does, for the file with a name, as far as it is known here: the store is not asked.
     pub async fn follow_at(&self, id: DraftId, place: &Place, attr: Attr) -> Result<Reader> {
         let record = async {
             let file = self.namespace().file_ref(attr.ino, true).await?;

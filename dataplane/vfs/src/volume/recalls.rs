@@ -34,7 +34,8 @@ impl Volume {
         .await
     }
 
-    /// The same for a draft that comes from elsewhere.
+    /// Gets a lease on a directory, for a draft that comes from elsewhere. The caller must not have the turn of a
+    /// draft.
     pub(super) async fn lease(&self, dir: Ino) -> Result<Asking<'_>> {
         Ok(self
             .leased_key(dir, &Name::new(Name::PROBE).expect("it is a valid name"))

@@ -95,7 +95,8 @@ impl Writer {
             .await
     }
 
-    /// The same, but the bytes are written before this returns, and the result has to be awaited. `None`: they have to wait.
+    /// Writes at an offset before it returns, but the result still has to be awaited. `None`: the write would have to
+    /// wait.
     pub fn try_write(
         &self,
         offset: u64,
@@ -184,7 +185,7 @@ impl Writer {
         self.publish().await.map(drop)
     }
 
-    /// The same. Returns what the key of an object has got.
+    /// Publishes what was written, as `commit` does. Returns what the key of an object has got.
     pub(super) async fn publish(&self) -> Result<Option<KeyEntry>> {
         let draft = match &self.sink {
             Sink::Local(draft) => draft,

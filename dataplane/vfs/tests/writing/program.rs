@@ -94,7 +94,7 @@ pub(crate) enum Call {
         syncs: bool,
     },
     Read(File),
-    /// The same on the other node.
+    /// Reads the file on the other node.
     ReadElsewhere(File),
     /// Opens or creates the [`COUNTER`], locks it, appends a byte, unlocks it and closes it.
     Count,

@@ -241,7 +241,7 @@ impl Dirty {
         self.remove(content).await
     }
 
-    /// The same for an entry of the table.
+    /// Removes the dirty file of a table entry, and its replicas.
     pub(crate) async fn forget_entry(&self, entry: &Entry) -> Result<()> {
         match self.open(entry).await? {
             Some(content) => self.forget_draft(content).await,

@@ -58,7 +58,8 @@ impl FillHandle {
             .find_map(|(fill, own)| own.then_some(fill));
     }
 
-    /// The same before a reader needs it. The fetch gets no task of its own, and ends with this future.
+    /// Fetches a file of one page before a reader needs it. The fetch gets no task of its own, and ends with this
+    /// future.
     pub(crate) async fn fetch_ahead(&self) {
         let access = Access {
             urgent: false,
@@ -97,8 +98,8 @@ impl FillHandle {
         }
     }
 
-    /// The same for all of the file, and for a caller who may be unable to read past the cache later. So the first refusal is
-    /// not final: it may be that of earlier read-ahead, or eviction may need longer than a read waits.
+    /// Waits until all of the file is cached, for a caller who may be unable to read past the cache later. So the first
+    /// refusal is not final: it may be that of earlier read-ahead, or eviction may need longer than a read waits.
     pub(crate) async fn ensure_whole(&self) -> Result<Ensured> {
         let attempt = || self.ensure(0..self.file().size(), Access::LOCAL);
         for _ in 0..WHOLE_RETRIES {

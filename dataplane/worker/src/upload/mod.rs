@@ -206,7 +206,7 @@ impl Uploads {
         Ok(DraftRecord { stored, ..record })
     }
 
-    /// The same under another name, after a `conflict`.
+    /// Uploads a file under another name, after a `conflict`.
     pub(crate) async fn upload_beside(
         &self,
         content: &Arc<File>,

@@ -84,7 +84,7 @@ fn daemon(role: &str, config: &Path) -> Running {
     daemon_of(&forebay().unwrap(), role, config)
 }
 
-/// The same with another program.
+/// Starts a daemon of `program` with this configuration, and waits until it serves.
 fn daemon_of(program: &Path, role: &str, config: &Path) -> Running {
     serving(Forebay::at(program, role), config)
 }
@@ -105,12 +105,12 @@ impl Node {
         Node::in_playground(masters, workers, &[])
     }
 
-    /// The same with more arguments of the playground.
+    /// A node of a cluster whose playground gets `more` arguments.
     fn in_playground(masters: u8, workers: u8, more: &[&str]) -> Node {
         Node::of(&forebay().unwrap(), masters, workers, more)
     }
 
-    /// The same with another program.
+    /// A node of a cluster whose playground is run by `program`.
     fn of(program: &Path, masters: u8, workers: u8, more: &[&str]) -> Node {
         Node::around(
             Forebay::at(program, "playground").args(more),
@@ -120,7 +120,7 @@ impl Node {
         )
     }
 
-    /// The same with any command that starts a playground.
+    /// A node of the cluster that the command `playground` starts.
     fn around(playground: Forebay, program: &Path, masters: u8, workers: u8) -> Node {
         let world = World::new();
         let dir = world.dir.path();

@@ -90,7 +90,7 @@ pub(super) fn rename_after_overwrite(node: &Node, save: &str, renamer: usize, re
     }
 }
 
-/// The same with a tool that writes to the under store, of which the masters know nothing.
+/// Like `rename_after_overwrite`, but a tool writes to the under store, of which the masters know nothing.
 pub(super) fn rename_after_overwrite_in_store(node: &Node, rename: &str) {
     let at = writable_volume(node, "through");
     let mut writer = Program::start(&at);

@@ -160,7 +160,7 @@ impl Adapter {
         self.serve_since(Instant::now(), op, by, work);
     }
 
-    /// The same for a request whose work has begun already.
+    /// Serves a request as `serve` does, but its work has been under way since `started`.
     fn serve_since(
         &self,
         started: Instant,

@@ -39,8 +39,9 @@ fn entry(
     entry
 }
 
-/// The same for a file that is created and opened. The shortest lease spares the request with which the kernel checks the
-/// permissions next. Any lookup ends that lease, and the kernel knows what is done through the descriptor.
+/// What the kernel learns of a file that is created and opened. The shortest lease spares the request with which the
+/// kernel checks the permissions next. Any lookup ends that lease, and the kernel knows what is done through the
+/// descriptor.
 pub(super) fn created(fs: &Fs<BackingFile>, attr: &Attr) -> EntryOut {
     let (stat, name) = leased_stat(fs, attr, Duration::ZERO);
     EntryOut::new(attr.ino.0, stat, name, Duration::from_nanos(1))

@@ -39,7 +39,8 @@ pub(crate) fn forget_name(parent: Ino, name: &[u8]) -> Vec<u8> {
     about_name(parent, name, 0)
 }
 
-/// The same, but only its lease ends. A working directory or a mount point keeps the name if that is still right.
+/// The notification that only ends the lease of a name. A working directory or a mount point keeps the name if that is
+/// still right.
 pub(crate) fn expire_name(parent: Ino, name: &[u8]) -> Vec<u8> {
     about_name(parent, name, EXPIRE_ONLY)
 }

@@ -137,7 +137,8 @@ impl Runner {
         Ok(())
     }
 
-    /// The same for a policy. Before its first run, both stores are listed to see that neither contains the other.
+    /// Fails unless a policy may delete objects of the secondary store. Before its first run, both stores are listed to
+    /// see that neither contains the other.
     pub(in crate::change) async fn require_movable(&self, mount: MountId) -> Result<()> {
         let pair = self.pair(mount).await?;
         let apart = format!("{APART_FROM}{}", self.claim(mount).await?);

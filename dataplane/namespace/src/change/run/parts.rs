@@ -101,7 +101,7 @@ impl Runner {
         scope.send(store, copy.err_into()).await
     }
 
-    /// The same from a range to a part.
+    /// Has a store copy a range of an object to a part of an upload.
     pub(in crate::change) async fn copy_to_part(
         &self,
         (source, original): (&FileRef, &Description),

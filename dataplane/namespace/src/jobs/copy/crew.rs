@@ -159,7 +159,7 @@ impl<'a> Crew<'a> {
         Ok((ended.ok_or_else(early)?, permit))
     }
 
-    /// The same for a copy that needs no permit.
+    /// Has a worker make a copy that needs no permit. Returns the version with the bytes of the source.
     pub(crate) async fn copy(&self, task: CopyTask) -> Result<Fingerprint> {
         stored(self.run(task, None).await?.0)
     }

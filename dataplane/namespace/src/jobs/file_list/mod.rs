@@ -94,7 +94,7 @@ impl FileList {
         FileList::parse(namespace, start, body.bytes.map_err(Error::from)).await
     }
 
-    /// The same for any text.
+    /// Parses a file list from any text. `start`: the absolute path of the directory that is loaded.
     pub async fn parse(
         namespace: &Namespace,
         start: &[u8],

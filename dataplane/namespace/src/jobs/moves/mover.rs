@@ -180,7 +180,7 @@ impl Mover<'_> {
         }
     }
 
-    /// The same for the source, under its own key.
+    /// The task that copies the subject's source to the target store, under the source's own key.
     fn own_task(&self, subject: &Subject, replaces: Option<Fingerprint>) -> CopyTask {
         let from = (self.route.policy.to.other(), &subject.source.fingerprint);
         self.task(subject, from, subject.source.key.clone(), replaces)

@@ -114,7 +114,7 @@ impl Tree {
         }
     }
 
-    /// The same for a change.
+    /// Sends a repeatable request that changes the store, and counts it as a write.
     pub(super) async fn change<T, F>(
         &self,
         verb: &str,

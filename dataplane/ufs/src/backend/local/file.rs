@@ -92,7 +92,8 @@ pub(crate) fn file_system(directory: &OwnedFd) -> rustix::io::Result<String> {
     Ok(format!("{kind:x}-{id:x}"))
 }
 
-/// The same with what tells bind mounts apart, from Linux 5.8 on. That holds only while they are mounted.
+/// Type and id of the file system, and from Linux 5.8 on the id of the mount, which tells bind mounts apart. That id
+/// holds only while they are mounted.
 pub(crate) fn mount_of(directory: &OwnedFd) -> rustix::io::Result<String> {
     let found = rustix::fs::statx(directory, "", AtFlags::EMPTY_PATH, StatxFlags::MNT_ID);
     Ok(format!(

@@ -45,8 +45,8 @@ impl LocalStore {
         Ok((upload, path, file))
     }
 
-    /// The same for a file that gets the mode of `original` if that is a file, else of the file that it will replace, else
-    /// `mode`. It is private until it is published. Without any of them, the umask decides.
+    /// Creates the hidden file of a new upload. It gets the mode of `original` if that is a file, else of the file that
+    /// it will replace, else `mode`. Without any of them, the umask decides. It is private until it is published.
     pub(super) fn start_like(
         &self,
         key: &[u8],

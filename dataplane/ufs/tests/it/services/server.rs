@@ -68,7 +68,7 @@ impl Server {
         forebay_ufs::open(uri, &self.options(options)).expect("the options are valid")
     }
 
-    /// The same with the key of an account of Azure.
+    /// Opens the store as `open` does, with the key of an Azure account.
     pub(crate) fn open_signed(&self, uri: &str, options: &str) -> Arc<dyn UnderStore> {
         let file = tempfile::NamedTempFile::new().expect("a file can be made");
         std::fs::write(&file, forebay_seal::generate().expect("a key")).expect("it is written");

@@ -18,7 +18,7 @@ use std::hash::{BuildHasher as _, RandomState};
 pub struct NewObject {
     pub headers: Headers,
     pub condition: KeyCondition,
-    /// The same in each attempt of the caller, so that the condition does not fail because of an earlier one.
+    /// An id that all attempts of the caller share, so that the condition does not fail because of an earlier attempt.
     pub attempt: Option<u128>,
 }
 

@@ -52,7 +52,7 @@ impl Objects {
         self.after_condition(path, copied).await
     }
 
-    /// The same from a range to the part of an upload with this number, from 1.
+    /// Copies a range of a version to the part of an upload with this number, from 1. See `copy` for the errors.
     pub async fn copy_part(
         &self,
         source: (&str, &KeyEntry),

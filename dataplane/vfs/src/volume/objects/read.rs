@@ -51,7 +51,7 @@ impl Objects {
         self.look_up(path, true).await
     }
 
-    /// The same without its headers.
+    /// The object that has a path, without its headers.
     pub async fn find(&self, path: &str) -> Result<Option<Object>> {
         self.look_up(path, false).await
     }

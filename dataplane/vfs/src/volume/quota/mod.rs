@@ -75,7 +75,7 @@ impl Quotas {
         self.decide(at, size, || growth, fits).await
     }
 
-    /// The same, but charges the growth.
+    /// Charges `growth` to a key if a file of `size` bytes fits. Fails as `admit` does.
     pub(super) async fn charge_key(
         &self,
         at: (MountId, &Bytes),
