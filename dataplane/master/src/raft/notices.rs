@@ -5,7 +5,7 @@
 //! The rename or removal of a directory concerns all paths below it, so each is confirmed by itself.
 
 use forebay_meta::{Command, Meta};
-use forebay_proto::{NOTICE_LASTS, v1::Notice};
+use forebay_proto::{NOTICE_LASTS, NOTICE_PATIENCE, v1::Notice};
 use forebay_types::{FileKind, Ino, Name, Op};
 use std::collections::{BTreeSet, HashMap};
 use tokio::time::Instant;
@@ -18,6 +18,7 @@ pub(super) struct Notices {
     unconfirmed: BTreeSet<u64>,
     /// It has let a writer wait in vain, and has not called since. Nobody waits for it.
     is_silent: bool,
+    last_call: Option<Instant>,
 }
 
 impl Notices {
@@ -51,9 +52,20 @@ impl Notices {
         }
     }
 
-    pub(super) fn set_silent(&mut self, is_silent: bool) {
-        self.is_silent = is_silent;
-        if is_silent {
+    pub(super) fn note_call(&mut self, now: Instant) {
+        self.last_call = Some(now);
+        if std::mem::take(&mut self.is_silent) {
+            // Nobody has waited for these, so they cover nothing.
+            self.given.clear();
+        }
+    }
+
+    /// Ends the wait for a notice. A client that still calls is merely slow, and relies on its later notices.
+    pub(super) fn give_up(&mut self, serial: u64, now: Instant) {
+        if self.unconfirmed.remove(&serial)
+            && self.last_call.is_none_or(|at| now >= at + NOTICE_PATIENCE)
+        {
+            self.is_silent = true;
             self.unconfirmed.clear();
         }
     }
@@ -65,6 +77,8 @@ pub(super) enum Effect {
     /// No program waits for it.
     None,
     Names,
+    /// A file in this directory. A comparison may have added its name already, for which nobody has waited.
+    Published(Ino),
     MovedDirectory,
     /// One of these names may be that of a directory which was moved.
     Renamed(Vec<(Ino, Name)>),
@@ -74,6 +88,7 @@ impl Effect {
     pub(super) fn of(command: &Command) -> Effect {
         match command {
             Command::Op(op) | Command::Made { op, .. } | Command::Ahead { op, .. } => match op {
+                Op::Publish { parent, .. } => Effect::Published(*parent),
                 Op::RemoveDir { .. } => Effect::MovedDirectory,
                 Op::Rename {
                     new_parent,
@@ -97,13 +112,22 @@ impl Effect {
         }
     }
 
+    /// The directories that need a notice, given the names that the command has changed.
+    pub(super) fn directories(&self, changed: &[(Ino, Name)]) -> Vec<Ino> {
+        match self {
+            Effect::None => Vec::new(),
+            Effect::Published(dir) if changed.is_empty() => vec![*dir],
+            _ => changed.iter().map(|(dir, _)| *dir).collect(),
+        }
+    }
+
     pub(super) fn is_move(&self, meta: &Meta) -> bool {
         let is_directory = |(dir, name): &(Ino, Name)| {
             let found = meta.lookup(*dir, name).ok().flatten();
             found.is_some_and(|attr| attr.kind == FileKind::Directory)
         };
         match self {
-            Effect::None | Effect::Names => false,
+            Effect::None | Effect::Names | Effect::Published(_) => false,
             Effect::MovedDirectory => true,
             Effect::Renamed(names) => names.iter().any(is_directory),
         }
@@ -140,11 +164,28 @@ mod tests {
         let mut notices = Notices::default();
         let now = Instant::now();
         notices.cover(notice(1, true), now);
-        notices.set_silent(true);
+        notices.give_up(1, now);
         notices.cover(notice(2, true), now);
         assert!(!notices.is_awaited(1) && !notices.is_awaited(2));
-        notices.set_silent(false);
-        notices.cover(notice(3, true), now);
+        notices.note_call(now);
+        notices.cover(notice(3, false), now);
         assert!(notices.is_awaited(3));
+    }
+
+    #[test]
+    fn a_slow_client_is_still_awaited_for_its_later_notices() {
+        let mut notices = Notices::default();
+        let start = Instant::now();
+        let end = start + NOTICE_PATIENCE;
+        notices.cover(notice(1, true), start);
+        notices.note_call(start + NOTICE_PATIENCE / 2);
+        notices.cover(notice(2, true), end);
+        notices.give_up(1, end);
+        assert!(!notices.is_awaited(1) && notices.is_awaited(2));
+    }
+
+    #[test]
+    fn a_publication_needs_a_notice_although_its_name_is_known() {
+        assert_eq!(Effect::Published(Ino(7)).directories(&[]), [Ino(7)]);
     }
 }

@@ -103,13 +103,10 @@ impl Proposer {
         let mut awaited = Vec::new();
         for (proposal, outcome) in proposals.iter().zip(outcomes) {
             let effect = Effect::of(&proposal.command);
-            if effect == Effect::None {
-                continue;
-            }
             let author = proposal.request.map(|request| request.session);
             let is_move = LazyCell::new(|| effect.is_move(&self.machine.meta()));
-            for (dir, _) in &outcome.invalidated.entries {
-                awaited.extend(hub.give_notice(*dir, author, || *is_move));
+            for dir in effect.directories(&outcome.invalidated.entries) {
+                awaited.extend(hub.give_notice(dir, author, || *is_move));
             }
         }
         hub.await_confirmations(awaited).await;

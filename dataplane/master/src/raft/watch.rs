@@ -189,8 +189,8 @@ impl Hub {
                     return false;
                 };
                 let mut notices = notices.lock();
-                if is_overdue && notices.is_awaited(*serial) {
-                    notices.set_silent(true);
+                if is_overdue {
+                    notices.give_up(*serial, Instant::now());
                 }
                 notices.is_awaited(*serial)
             });
@@ -206,7 +206,7 @@ impl Hub {
             if let Some(mut notices) = subscriber.notices.as_ref().map(Mutex::lock) {
                 notices.confirm(serials);
                 if has_called {
-                    notices.set_silent(false);
+                    notices.note_call(Instant::now());
                 }
             }
         }
