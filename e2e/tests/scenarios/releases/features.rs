@@ -349,7 +349,11 @@ pub(super) fn a_killed_mount_keeps_its_data_and_finishes_its_move(release: Relea
     let mut recorded = Recorded::revive(release, "local");
     let local = start_local(&recorded.world);
     let master = local_master(&recorded.world);
-    assert_locked(&local.mount_point);
+    // The holders have died with the mount.
+    let mut program = Program::start(&local.mount_point);
+    program.run(OPEN_LOCKED);
+    program.run("flock(fd, LOCK_EX | LOCK_NB); lockf(fd, LOCK_EX | LOCK_NB)");
+    program.end();
     recorded.assert_metadata(&master, Level::OUTBOX);
     assert_moved(&recorded.world, &local.mount_point);
     recorded.assert_contents(&local.mount_point);
