@@ -10,7 +10,8 @@ use crate::{
     metrics::Op,
 };
 use forebay_types::Attr;
-use std::time::Duration;
+use parking_lot::Mutex;
+use std::time::{Duration, Instant};
 
 /// The lease that the kernel gets for an answer that may be kept for `valid`: it counts in ticks of up to 10 ms, and
 /// rounds up twice.
@@ -36,12 +37,23 @@ pub(super) fn leased_stat(fs: &Fs<BackingFile>, attr: &Attr, valid: Duration) ->
     )
 }
 
+/// Whether no refusal was logged in the last ten seconds. A revoked key fails every read.
+fn is_quiet() -> bool {
+    static LAST: Mutex<Option<Instant>> = Mutex::new(None);
+    let mut last = LAST.lock();
+    let is_quiet = last.is_none_or(|at| at.elapsed() >= Duration::from_secs(10));
+    if is_quiet {
+        *last = Some(Instant::now());
+    }
+    is_quiet
+}
+
 /// Counts a failure and replies with its errno.
 pub(super) fn fail(fs: &Fs<BackingFile>, op: Op, failure: &Failure, reply: Reply) {
     fs.metrics.failed(failure.errno);
-    // A store may refuse a rename or a deletion although it allows writes, and only the message says why.
+    // Only the message says why a store refuses something.
     if [libc::EIO, libc::ENOLCK].contains(&failure.errno)
-        || failure.errno == libc::EACCES && matches!(op, Op::Other)
+        || failure.errno == libc::EACCES && (matches!(op, Op::Other) || is_quiet())
     {
         tracing::warn!(?op, %failure, "request failed");
     } else {
