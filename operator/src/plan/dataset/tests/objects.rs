@@ -289,10 +289,11 @@ fn other(uid: &str, claim: Option<&str>) -> UserVolume {
 
 #[test]
 fn volumes_are_deleted_with_the_claims_of_users() {
-    let case = Case {
+    let mut case = Case {
         user_volumes: vec![other("A", Some("mine")), other("B", None)],
         ..Case::default()
     };
+    case.dataset.spec.access = serde_json::from_value(json!({"namespaces": ["team"]})).unwrap();
     let gone = claim::VolumeAction::DeleteVolume("forebay-B".to_owned(), "VB".to_owned());
     assert_eq!(case.plan().volume, std::slice::from_ref(&gone));
     let mut going = dataset(&json!([{"uri": "s3://b"}]));
