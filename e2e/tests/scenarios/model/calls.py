@@ -1,7 +1,7 @@
 """The calls of a random program. A descriptor has the number of the step that has opened it."""
 
 import ctypes
-import fcntl
+import fcntl  # noqa: F401 (the steps of a program call it)
 import mmap
 import os
 import random
