@@ -6,7 +6,7 @@ use forebay_testkit::kubernetes::{PATIENCE, Trial};
 
 pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     let kubectl = &trial.kubectl;
-    trial.data("writing", 1 << 20, 3)?;
+    let (big, bytes) = trial.data("writing", 1 << 20, 3)?;
     trial.cluster("writing")?;
     trial.dataset(
         "default",
@@ -16,14 +16,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
         "minio-credentials",
     )?;
     trial.ready("default", "writing")?;
-    // The read-only claim is replaced.
-    let write = r#"{"spec":{"write":{"mode":"through"}}}"#;
-    kubectl.run(&["patch", "dataset/writing", "--type=merge", "-p", write])?;
-    let modes = ["get", "pvc/writing", "-o", "jsonpath={.status.accessModes}"];
-    kubectl.until("the claim can be written", PATIENCE, &modes, |modes| {
-        modes.contains("ReadWriteMany")
-    })?;
-    trial.ready("default", "writing")?;
+    add_write(trial, &big, bytes)?;
     let (first, last) = (&trial.nodes[0], &trial.nodes[trial.nodes.len() - 1]);
     let writer = Writer::start(trial, "writing", first, 0.0)?;
     let writes_on = || writer.writes_on();
@@ -52,6 +45,31 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     Ok(format!(
         "{written} files written, {killed} processes killed, all pods replaced: no error, no file lost"
     ))
+}
+
+/// The read-only claim serves new pods until its last one has ended, and is replaced then.
+fn add_write(trial: &Trial, big: &str, bytes: u64) -> anyhow::Result<()> {
+    let kubectl = &trial.kubectl;
+    let readers = trial.readers("writing", big)?;
+    let write = r#"{"spec":{"write":{"mode":"through"}}}"#;
+    kubectl.run(&["patch", "dataset/writing", "--type=merge", "-p", write])?;
+    let reason = r#"-o=jsonpath={.status.conditions[?(@.type=="Progressing")].reason}"#;
+    let get = ["get", "dataset/writing", reason];
+    kubectl.until("the edit waits", PATIENCE, &get, |it| {
+        it == "VolumeReplaced"
+    })?;
+    ensure!(
+        trial.read_all("writing")? == bytes,
+        "a new pod misses files"
+    );
+    for reader in readers {
+        reader.reads_on(PATIENCE)?;
+        reader.delete()?;
+    }
+    trial.ready("default", "writing")?;
+    let modes = kubectl.run(&["get", "pvc/writing", "-o=jsonpath={.status.accessModes}"])?;
+    ensure!(modes.contains("ReadWriteMany"), "the claim is {modes}");
+    Ok(())
 }
 
 /// The capabilities of the FUSE host suffice for files that belong to the worker.

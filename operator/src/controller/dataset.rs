@@ -121,6 +121,9 @@ impl DatasetController {
             Vec::new()
         };
         let user_volumes = self.informers.user_volumes(&uid);
+        let is_outdated = volume
+            .as_ref()
+            .is_some_and(|volume| own_claim::is_outdated(&dataset, volume));
         let mut plan = dataset::plan(&Observed {
             dataset: &dataset,
             cluster: cluster.as_deref(),
@@ -150,7 +153,7 @@ impl DatasetController {
             volume: volume.as_deref(),
             claim: claim.as_deref(),
             named_volume: named_volume.as_deref(),
-            is_used: deleting && claim.is_some() && self.informers.is_used(&key),
+            is_used: (deleting || is_outdated) && claim.is_some() && self.informers.is_used(&key),
             least_sizes: &least_sizes,
             user_volumes: &user_volumes,
             now: clock::now(),

@@ -17,6 +17,8 @@ pub struct VolumeAndClaim<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fit {
     Bound,
+    /// They are bound with the former access mode, until no pod uses them.
+    Outdated,
     /// They will be bound.
     Binding,
     /// The claim must wait until the volume is available: created earlier, it would be retried only
@@ -32,7 +34,7 @@ impl Fit {
     /// Whether volume and claim may be applied.
     pub fn may_apply(self) -> [bool; 2] {
         match self {
-            Fit::Bound | Fit::Binding => [true, true],
+            Fit::Bound | Fit::Outdated | Fit::Binding => [true, true],
             Fit::Preparing => [true, false],
             Fit::Rewriting | Fit::Replacing => [false, false],
         }
@@ -41,7 +43,7 @@ impl Fit {
     /// Reason and message if pods cannot use the claim yet.
     pub fn fault(self) -> Option<(Reason, String)> {
         match self {
-            Fit::Bound => None,
+            Fit::Bound | Fit::Outdated => None,
             Fit::Binding | Fit::Preparing | Fit::Rewriting => Some((
                 Reason::VolumePending,
                 "the PersistentVolumeClaim is not bound yet".to_owned(),

@@ -1,7 +1,7 @@
 //! The deletion of a Dataset.
 
 use super::{
-    Masters, Observed, Plan, UserVolume,
+    Masters, Observed, Plan, USERS_INTERVAL, UserVolume,
     claim::{self, VolumeAndClaim},
     earliest, has_finalizer, mount, status, unmount_next, volume, was_served,
 };
@@ -19,8 +19,6 @@ use std::time::Duration;
 pub const RELEASE_AFTER: SignedDuration = SignedDuration::from_secs(60);
 /// … or have failed to unmount it this many times.
 const REFUSALS: u32 = 5;
-/// How often the pods that use its claim are counted.
-const USERS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Whether workers may have files that the under store lacks. No timeout deletes such a Dataset.
 fn may_be_dirty(dataset: &Dataset) -> bool {

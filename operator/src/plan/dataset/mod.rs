@@ -51,6 +51,9 @@ use k8s_openapi::{
 use kube::ResourceExt;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+/// How often a Dataset that waits for the pods of its claim counts them.
+const USERS_INTERVAL: Duration = Duration::from_secs(1);
+
 pub struct Observed<'a> {
     pub dataset: &'a Dataset,
     pub cluster: Option<&'a CacheCluster>,
@@ -70,7 +73,7 @@ pub struct Observed<'a> {
     pub claim: Option<&'a PersistentVolumeClaim>,
     /// The volume that the claim names, whoever that belongs to.
     pub named_volume: Option<&'a PersistentVolume>,
-    /// Whether pods use the claim. Known only while the Dataset is being deleted.
+    /// Whether pods use the claim. Known only while that must be deleted or replaced.
     pub is_used: bool,
     /// The minimum sizes of claims in its namespace. Known only while it has no claim.
     pub least_sizes: &'a [String],
@@ -572,6 +575,7 @@ fn findings(found: &[Found], fit: claim::Fit, calling: bool) -> Vec<Finding> {
         });
         Finding {
             outdated: former.is_some()
+                || fit == claim::Fit::Outdated
                 || found
                     .iter()
                     .any(|f| f.verdict.has_other_secondary || f.verdict.effect != Effect::Complete),
@@ -587,6 +591,10 @@ fn findings(found: &[Found], fit: claim::Fit, calling: bool) -> Vec<Finding> {
         Finding::yes(PROGRESSING, Reason::Mounting, "mounts are being changed")
     } else if let Some(message) = leaving {
         Finding::yes(PROGRESSING, Reason::Mounting, message)
+    } else if fit == claim::Fit::Outdated {
+        let message =
+            "the PersistentVolumeClaim keeps its access mode until no pod uses it: stop its pods";
+        Finding::yes(PROGRESSING, Reason::VolumeReplaced, message)
     } else if fit.fault().is_some() {
         Finding::yes(
             PROGRESSING,

@@ -1,7 +1,7 @@
 //! The claim with the name of a Dataset, and its volume.
 
 use super::{
-    Observed, Plan,
+    Observed, Plan, USERS_INTERVAL,
     claim::{self, Fit, VolumeAction, VolumeAndClaim},
     quota,
     rewrite::{self, Target, name_each_other},
@@ -12,8 +12,8 @@ use crate::plan::{
     object::Object,
     reason::Reason,
 };
-use forebay_crds::CacheCluster;
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use forebay_crds::{CacheCluster, Dataset};
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt as _;
 
 /// Whether a claim with our labels, and the name of a Dataset, may be adopted or replaced. Labels alone must not have the
@@ -28,12 +28,21 @@ pub fn is_leftover(claim: &PersistentVolumeClaim) -> bool {
         && volume.is_none_or(|name| name.starts_with(volume::PREFIX))
 }
 
+/// Whether `write` was added to or removed from a Dataset since its volume was made.
+pub fn is_outdated(dataset: &Dataset, volume: &PersistentVolume) -> bool {
+    volume::is_writable(volume) != dataset.spec.write.is_some()
+}
+
 /// Adds what claim and volume need to a plan.
 pub(super) fn plan(observed: &Observed<'_>, cluster: &CacheCluster, plan: &mut Plan) -> Fit {
     let dataset = observed.dataset;
     let key = Key::of(dataset);
     let id = uid(dataset);
-    let mode = volume::own_mode(dataset);
+    // A claim that is being deleted keeps new pods from starting, and Kubernetes cannot undo that.
+    let outdated = observed
+        .volume
+        .filter(|volume| observed.is_used && is_outdated(dataset, volume));
+    let mode = volume::own_mode(outdated.map_or(dataset.spec.write.is_some(), volume::is_writable));
     let requested = observed.claim.and_then(quota::requested);
     let allowed = observed
         .least_sizes
@@ -94,5 +103,9 @@ pub(super) fn plan(observed: &Observed<'_>, cluster: &CacheCluster, plan: &mut P
     let objects = objects.into_iter().zip(fit.may_apply());
     plan.apply
         .extend(objects.filter_map(|(object, may)| may.then_some(object)));
+    if fit == Fit::Bound && outdated.is_some() {
+        plan.requeue_after = Some(USERS_INTERVAL);
+        return Fit::Outdated;
+    }
     fit
 }

@@ -10,7 +10,7 @@ use crate::plan::{
         label, labelled_dataset, labels, root,
     },
 };
-use forebay_crds::{CacheCluster, Dataset};
+use forebay_crds::CacheCluster;
 use forebay_proto::v1::{VolumeJob, volume_job::Kind};
 use forebay_types::{Ticket, policy::ACCESS_ENDED};
 use k8s_openapi::{
@@ -123,10 +123,11 @@ pub(super) fn affinity(
 pub const READ_ONLY: &str = "ReadOnlyMany";
 
 /// Access mode of the claim with the Dataset's name.
-pub fn own_mode(dataset: &Dataset) -> &'static str {
-    match dataset.spec.write {
-        Some(_) => "ReadWriteMany",
-        None => READ_ONLY,
+pub fn own_mode(is_writable: bool) -> &'static str {
+    if is_writable {
+        "ReadWriteMany"
+    } else {
+        READ_ONLY
     }
 }
 

@@ -362,6 +362,16 @@ fn a_dataset_that_pods_may_change_gets_another_volume() {
         locks: Some(LockScope::Cluster),
         quota: None,
     });
+    case.is_used = true;
+    case.table = None;
+    let waiting = case.plan();
+    assert_eq!(waiting.volume, [], "new pods can use the claim");
+    let claim = waiting.apply[1].to_json();
+    assert_eq!(claim["spec"]["accessModes"], json!(["ReadOnlyMany"]));
+    assert_eq!(waiting.requeue_after, Some(USERS_INTERVAL));
+
+    case.is_used = false;
+    case.table = Case::default().table;
     let plan = case.plan();
     let delete = |act: &claim::VolumeAction| matches!(act, claim::VolumeAction::DeleteClaim(..));
     assert!(plan.apply.is_empty() && plan.volume.iter().all(delete));
