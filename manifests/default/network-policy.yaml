@@ -10,8 +10,9 @@ spec:
     matchLabels: {app.kubernetes.io/name: forebay, app.kubernetes.io/component: operator}
   policyTypes: [Ingress]
   ingress:
+  # Metrics name the Datasets of all tenants.
   - from:
-    - namespaceSelector: {}
+    - namespaceSelector: {matchLabels: {forebay.io/metrics: allowed}}
     ports:
     - {port: 7301, protocol: TCP}
   # Masters and workers get their certificates, in every namespace.
@@ -39,7 +40,7 @@ spec:
   policyTypes: [Ingress]
   ingress:
   - from:
-    - namespaceSelector: {}
+    - namespaceSelector: {matchLabels: {forebay.io/metrics: allowed}}
     ports:
     - {port: 7201, protocol: TCP}
     - {port: 7202, protocol: TCP}

@@ -1348,7 +1348,9 @@ metadata:
 spec:
   ingress:
   - from:
-    - namespaceSelector: {}
+    - namespaceSelector:
+        matchLabels:
+          forebay.io/metrics: allowed
     ports:
     - port: 7201
       protocol: TCP
@@ -1388,7 +1390,9 @@ metadata:
 spec:
   ingress:
   - from:
-    - namespaceSelector: {}
+    - namespaceSelector:
+        matchLabels:
+          forebay.io/metrics: allowed
     ports:
     - port: 7301
       protocol: TCP

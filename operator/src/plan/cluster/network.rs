@@ -19,9 +19,11 @@ use std::collections::BTreeSet;
 
 /// Label with the name of a namespace.
 const NAMESPACE: &str = "kubernetes.io/metadata.name";
+/// Label of the namespaces that may fetch metrics, which name the Datasets of all tenants.
+const MONITORING: (&str, &str) = ("forebay.io/metrics", "allowed");
 
 /// The NetworkPolicy of masters and workers. gRPC is allowed from the cluster's own pods, and from
-/// the operator and the FUSE hosts in `system`, the operator's namespace; metrics from all pods.
+/// the operator and the FUSE hosts in `system`, the operator's namespace; metrics from monitoring.
 /// Other policies can only add to this: a connection is allowed if any policy allows it.
 pub fn policy(names: &Names, system: &str, has_gateway: bool) -> NetworkPolicy {
     let [master, master_http] = MASTER_PORTS;
@@ -36,29 +38,27 @@ pub fn policy(names: &Names, system: &str, has_gateway: bool) -> NetworkPolicy {
         pod_selector: Some(own(clients)),
         ..NetworkPolicyPeer::default()
     };
-    let system = LabelSelector {
-        match_labels: Some(labels([(NAMESPACE, system)])),
-        ..LabelSelector::default()
-    };
     let system_peer = NetworkPolicyPeer {
         pod_selector: Some(components(
             ("app.kubernetes.io/name", "forebay"),
             &["operator", "node"],
         )),
-        ..pods_of(system)
+        ..pods_of(labelled((NAMESPACE, system)))
     };
-    let any_peer = pods_of(LabelSelector::default());
     let rules = vec![
         rule(vec![own_peer, system_peer], &[master, worker]),
-        rule(vec![any_peer], &[master_http, worker_http]),
+        rule(
+            vec![pods_of(labelled(MONITORING))],
+            &[master_http, worker_http],
+        ),
     ];
     ingress(names, "network", own(&[MASTER, WORKER]), rules)
 }
 
-/// The NetworkPolicy of gateways. S3 is allowed from the namespaces of `tenants`, metrics from all pods.
+/// The NetworkPolicy of gateways. S3 is allowed from the namespaces of `tenants`, metrics from monitoring.
 pub fn gateway_policy(names: &Names, tenants: &BTreeSet<String>) -> NetworkPolicy {
     let [s3, http] = GATEWAY_PORTS;
-    let mut rules = vec![rule(vec![pods_of(LabelSelector::default())], &[http])];
+    let mut rules = vec![rule(vec![pods_of(labelled(MONITORING))], &[http])];
     // The API server refuses an empty set of values.
     if !tenants.is_empty() {
         let namespaces = LabelSelector {
@@ -96,12 +96,19 @@ fn pods_of(namespaces: LabelSelector) -> NetworkPolicyPeer {
     }
 }
 
+fn labelled(label: (&str, &str)) -> LabelSelector {
+    LabelSelector {
+        match_labels: Some(labels([label])),
+        ..LabelSelector::default()
+    }
+}
+
 /// Selects pods with a label that are one of these components.
 fn components(label: (&str, &str), components: &[&str]) -> LabelSelector {
     let components = components.iter().map(|&name| name.to_owned());
     LabelSelector {
-        match_labels: Some(labels([label])),
         match_expressions: Some(vec![one_of(COMPONENT, components.collect())]),
+        ..labelled(label)
     }
 }
 

@@ -89,6 +89,24 @@ fn the_service_follows_tls_and_the_api_server() {
 }
 
 #[test]
+fn only_labelled_namespaces_may_fetch_metrics() {
+    let case = case(&json!({}));
+    let labelled =
+        json!([{"namespaceSelector": {"matchLabels": {"forebay.io/metrics": "allowed"}}}]);
+    for (policy, port) in [
+        ("demo-network", "7001"),
+        ("demo-network", "7101"),
+        ("demo-s3", "7401"),
+    ] {
+        let policy = object(&case, "NetworkPolicy", policy);
+        let rules = policy["spec"]["ingress"].as_array().unwrap().iter();
+        let rules = rules.filter(|rule| rule["ports"].to_string().contains(port));
+        let sources: Vec<_> = rules.map(|rule| &rule["from"]).collect();
+        assert_eq!(sources, [&labelled], "{port}");
+    }
+}
+
+#[test]
 fn only_namespaces_with_a_claim_may_connect() {
     let mut case = case(&json!({}));
     let rules = |case: &Case| object(case, "NetworkPolicy", "demo-s3")["spec"]["ingress"].clone();

@@ -30,11 +30,8 @@ fn objects_claim_only_fields_that_they_set() {
     for object in &objects {
         empty(object, object["kind"].as_str().unwrap(), &mut found);
     }
-    // These mean something.
-    let expected = [
-        "DaemonSet.spec.template.spec.volumes.emptyDir",
-        "NetworkPolicy.spec.ingress.from.namespaceSelector",
-    ];
+    // This one means something.
+    let expected = ["DaemonSet.spec.template.spec.volumes.emptyDir"];
     assert_eq!(found, expected.map(str::to_owned).into());
 }
 
