@@ -129,7 +129,7 @@ impl Session {
         author: Option<Author>,
         permit: Permit<'_>,
     ) -> Result<v1::Applied> {
-        let mut renewed = false;
+        let mut is_second = false;
         loop {
             let request = self.begin().await;
             let id = request.id;
@@ -160,11 +160,13 @@ impl Session {
                 Err(error)
                     if error.code == Code::Stale
                         && sent.load(Ordering::Relaxed) == 1
-                        && !renewed =>
+                        && !is_second =>
                 {
-                    renewed = true;
-                    // Boxed, because it is large and rare.
-                    Box::pin(self.renew(id.session)).await?;
+                    is_second = true;
+                    if error.message.contains(&id.session.expiry()) {
+                        // Boxed, because it is large and rare.
+                        Box::pin(self.renew(id.session)).await?;
+                    }
                 }
                 answer => return answer,
             }

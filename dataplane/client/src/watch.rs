@@ -13,6 +13,7 @@ const SUSPICIOUS: Duration = Duration::from_secs(6);
 /// The stream, with a liveness probe of the master that sends it.
 pub struct Watch {
     master: Master,
+    session: SessionId,
     stream: Streaming<v1::Invalidation>,
     liveness: LivenessProbe,
 }
@@ -47,9 +48,15 @@ impl Watch {
         let (stream, liveness) = master.retrying_in_background("watch", ask).await?;
         Ok(Watch {
             master: master.clone(),
+            session,
             stream,
             liveness,
         })
+    }
+
+    /// The session by which the leader knows the stream.
+    pub fn session(&self) -> SessionId {
+        self.session
     }
 
     /// The next message; an error says why the stream is over. The master is probed after some silence, or at once

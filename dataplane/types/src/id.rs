@@ -50,6 +50,13 @@ id!(
     u64
 );
 
+impl SessionId {
+    /// Why the masters refuse its operations once they have forgotten it. A conflict has the same code, `Stale`.
+    pub fn expiry(self) -> String {
+        format!("session {self} is unknown or has expired: open a new one")
+    }
+}
+
 impl Ino {
     /// The root directory of the cluster's tree; FUSE uses the same number.
     pub const ROOT: Ino = Ino(1);

@@ -10,7 +10,7 @@ mod worker;
 
 use forebay_client::{Master, ReadAhead, RemoteReader};
 use forebay_rpc::Dialer;
-use forebay_types::{Ino, Name};
+use forebay_types::{Ino, Name, Op};
 use forebay_vfs::{Invalidation, Namespace, Source, Vfs};
 use futures::FutureExt;
 use master::{FakeMaster, ROOT};
@@ -86,6 +86,24 @@ async fn a_cached_answer_asks_nobody_and_is_ready_at_once() {
     assert_eq!((f.master.calls("lookup"), f.master.calls("open")), (1, 1));
     let absent = f.namespace.lookup(Ino(ROOT), &name("b")).await.unwrap();
     assert!(absent.value.is_none() && absent.valid > LEASE / 2);
+}
+
+/// The leader finds a stream by its session when a notice is confirmed.
+#[tokio::test]
+async fn a_conflict_keeps_the_session_and_a_new_session_gets_a_new_stream() {
+    let f = fixture().await;
+    let remove = || Op::Remove {
+        parent: Ino(ROOT),
+        name: name("a"),
+    };
+    f.namespace.apply(remove()).await.unwrap_err();
+    assert_eq!(f.master.calls("session"), 1);
+
+    f.master.expire_sessions();
+    f.namespace.apply(remove()).await.unwrap_err();
+    assert_eq!(f.master.calls("session"), 2);
+    f.master.put(ROOT, "b", 1);
+    until(async || f.master.calls("watch") == 2).await;
 }
 
 #[tokio::test]

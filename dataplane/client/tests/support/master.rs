@@ -10,7 +10,7 @@ use forebay_proto::{
         registry_server::{Registry, RegistryServer},
     },
 };
-use forebay_types::{Address, Code};
+use forebay_types::{Address, Code, SessionId};
 use std::{
     collections::BTreeMap,
     path::Path,
@@ -50,6 +50,8 @@ struct State {
     away: bool,
     /// Its answer to `catch_up`.
     latest: v1::CatchUpResponse,
+    /// The sessions up to this one have expired.
+    expired: u64,
 }
 
 struct Node {
@@ -224,6 +226,11 @@ impl FakeMaster {
         self.state().calls.get(call).copied().unwrap_or(0)
     }
 
+    pub(crate) fn expire_sessions(&self) {
+        let last = self.calls("session");
+        self.state().expired = last as u64;
+    }
+
     pub(crate) fn set_workers(&self, workers: Vec<v1::Worker>) {
         self.state().workers = workers;
     }
@@ -298,6 +305,13 @@ impl FakeMaster {
                 .map(Box::new)
                 .map(answer::What::OpenFile),
             call::What::CatchUp(_) => Ok(answer::What::CatchUp(self.count("catch up").latest)),
+            call::What::Operation(operation) => {
+                let session = SessionId(operation.request.unwrap().session);
+                if session.0 <= self.state().expired {
+                    return Err(status(Code::Stale, session.expiry()));
+                }
+                Err(status(Code::Stale, "another program has changed it"))
+            }
             _ => Err(status(Code::Unsupported, "not needed")),
         }
     }
@@ -382,10 +396,10 @@ impl Metadata for FakeMaster {
         &self,
         _: Request<v1::OpenSessionRequest>,
     ) -> Answer<v1::OpenSessionResponse> {
-        drop(self.count("session"));
+        let session = self.count("session").calls["session"] as u64;
         Ok(Response::new(v1::OpenSessionResponse {
             cluster: "fake".to_owned(),
-            session: 1,
+            session,
             level: forebay_types::Level::HIGHEST.0,
         }))
     }

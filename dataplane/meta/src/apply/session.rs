@@ -41,8 +41,7 @@ pub(crate) fn admit(txn: &mut Txn, request: &RequestId) -> Result<Admission> {
     let now_ns = txn.now_ns();
     let answered = |code, reason| Ok(Admission::Answered(Outcome::refused(code, reason)));
     let Some(session) = txn.sessions.get(txn.kv, id)? else {
-        let reason = format!("session {id} is unknown or has expired: open a new one");
-        return answered(Code::Stale, reason);
+        return answered(Code::Stale, id.expiry());
     };
     if let Some(kept) = session.kept.get(&sequence) {
         let outcome = match kept {

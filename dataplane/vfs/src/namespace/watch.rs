@@ -49,6 +49,10 @@ async fn follow(
             Ok(message) => message,
             Err(why) => return why,
         };
+        if stream.session() != session.id() {
+            // The leader would not find the stream whose notices are confirmed, and stop waiting for them.
+            return "its session was replaced".to_owned();
+        }
         view.progress.note_loss(Ino(message.lost_below));
         if let Some(left_at) = left_at.take() {
             if left_at != message.reported {
@@ -62,7 +66,7 @@ async fn follow(
         view.apply(message);
         if !confirmed.is_empty() {
             let calls = view.master.calls();
-            let session = session.id().0;
+            let session = stream.session().0;
             let kernels = has_move.then(|| timeout(KERNEL, view.passed_on()));
             tokio::spawn(async move {
                 OptionFuture::from(kernels).await;
