@@ -46,28 +46,30 @@ impl Volume {
             dirty.into_iter().partition(|it| it.attr().size == 0);
         for files in [data, markers] {
             let publish = |draft| Box::pin(async move { self.try_publish(&draft).await });
-            stream::iter(files)
-                .for_each_concurrent(PARALLEL, publish)
-                .await;
+            let results = stream::iter(files).map(publish).buffer_unordered(PARALLEL);
+            if results.collect::<Vec<_>>().await.contains(&false) {
+                return;
+            }
         }
     }
 
-    /// Does not wait for masters that are unreachable.
-    pub(super) async fn try_publish(&self, draft: &Arc<Draft>) {
+    /// Returns whether it has succeeded. Does not wait for masters that are unreachable.
+    pub(super) async fn try_publish(&self, draft: &Arc<Draft>) -> bool {
         let volume = self.clone();
         let draft = draft.clone();
         if self.namespace().is_cut_off() {
-            return;
+            return false;
         }
         let published = tokio::spawn(async move {
-            if let Err(error) = draft.change(|it| volume.publish(it)).await {
+            let published = draft.change(|it| volume.publish(it)).await;
+            published.inspect_err(|error| {
                 tracing::debug!(%error, "cannot publish a dirty file; retrying");
-            }
+            })
         });
         tokio::select! {
             biased;
-            _ = published => {}
-            () = self.namespace().cut_off() => {}
+            published = published => matches!(published, Ok(Ok(()))),
+            () = self.namespace().cut_off() => false,
         }
     }
 
@@ -92,10 +94,14 @@ impl Volume {
             && draft.is_changed()
             && draft.is_dirty()
         {
-            let is_refused = matches!(
-                error.code,
-                Code::NotFound | Code::PermissionDenied | Code::ReadOnly
-            );
+            let is_refused = match (error.code, &place) {
+                // The under store may have denied it instead of the masters.
+                (Code::PermissionDenied, Some((dir, _))) => {
+                    let keys = self.vfs().keys_in(*dir).await;
+                    keys.is_err_and(|error| !error.code.is_transient())
+                }
+                (code, _) => matches!(code, Code::NotFound | Code::ReadOnly),
+            };
             self.namespace().confirm_loss(|| is_refused).await;
             // Its directory is gone, or its ticket has ended with the last pod. The worker stores it under its key.
             if !(is_refused && draft.place() == place && draft.writers() == 0 && draft.disown()) {
