@@ -1,25 +1,9 @@
-//! With `write=back`, a FUSE host and workers of different versions bring each acknowledged file to the under store.
+//! With `write=back`, each acknowledged file reaches the under store during an upgrade. Only a FUSE host and a worker of
+//! the last release make dirty files then. Every other mixture writes through.
 
 use super::{Cluster, Version, Version::*};
 use crate::node::{program::Program, write_back::RECOVERY, writing::writable_volume, *};
-
-/// What is killed while files are dirty. It is replaced by the same version.
-#[derive(Clone, Copy, Debug)]
-enum Kill {
-    Nothing,
-    Host,
-    Worker,
-}
-
-/// A program in a volume with two copies.
-struct Writing {
-    cluster: Cluster,
-    program: Program,
-    workers: Version,
-    host: Version,
-    /// The names that the under store should have.
-    expected: Vec<String>,
-}
+use forebay_testkit::s3::FaultHandle;
 
 /// The versions of masters, workers and FUSE host.
 type Versions = [Version; 3];
@@ -27,9 +11,18 @@ type Versions = [Version; 3];
 const NEW_HOST: Versions = [New, Old, New];
 const ONLY_NEW_HOST: Versions = [Old, Old, New];
 const OLD_HOST: Versions = [New, New, Old];
+const ONLY_NEW_MASTERS: Versions = [New, Old, Old];
 
 fn model() -> Vec<u8> {
     b"weights".repeat(500_000)
+}
+
+/// A program in a volume with two copies.
+struct Writing {
+    cluster: Cluster,
+    program: Program,
+    /// The names that the under store should have.
+    expected: Vec<String>,
 }
 
 impl Writing {
@@ -40,117 +33,92 @@ impl Writing {
         Writing {
             cluster,
             program,
-            workers,
-            host,
             expected: Vec::new(),
         }
     }
 
-    fn kill(&mut self, kill: Kill) {
-        match kill {
-            Kill::Nothing => {}
-            Kill::Host => self.cluster.replace_host(self.host, Signal::KILL),
-            Kill::Worker => self.cluster.kill_own_worker(self.workers),
-        }
+    /// Leaves dirty files of all kinds in the directory `job`, while the under store refuses them. `log` stays open.
+    fn with_dirty_files() -> (Writing, FaultHandle) {
+        let mut writing = Writing::start(ONLY_NEW_MASTERS);
+        writing.begin_job("job");
+        let refusal = writing.cluster.node.refuse_uploads("job/");
+        writing.write_job();
+        (writing, refusal)
     }
 
-    fn await_object(&mut self, name: String, content: &[u8]) {
-        self.cluster.node.await_object(&name, content);
-        self.expected.push(name);
+    fn begin_job(&mut self, dir: &str) {
+        let begin = format!("d = '{dir}/'; os.mkdir(d); write(d + 'old', b'1')");
+        self.program.run(&begin);
+        self.cluster.node.await_object(&format!("{dir}/old"), b"1");
     }
 
-    /// Lets the under store take all but the `model` in a directory, and then that, too. The marker has to wait for it.
-    fn persist(&mut self, dir: &str, refusals: impl Sized, others: &[(&str, &str)]) {
-        let slow = self.cluster.node.refuse_uploads(&format!("{dir}/model"));
-        drop(refusals);
-        for (name, content) in others {
-            self.await_object(format!("{dir}/{name}"), content.as_bytes());
-        }
-        assert_eq!(self.cluster.node.object(&format!("{dir}/_SUCCESS")), None);
-        slow.lift();
-        self.await_object(format!("{dir}/_SUCCESS"), b"");
-        let name = format!("{dir}/model");
-        let stored = self.cluster.node.object(&name);
-        assert!(stored == Some(model()), "the marker precedes {name}");
-        self.expected.push(name);
-        self.cluster.assert_clean_with(&self.expected);
-    }
-
-    /// Leaves dirty files of all kinds in a new directory, while the under store refuses them.
-    fn write_job(&mut self, dir: &str) -> impl Sized + use<> {
-        let (node, program) = (&self.cluster.node, &mut self.program);
-        program.run(&format!(
-            "d = '{dir}/'; os.mkdir(d); write(d + 'old', b'1')"
-        ));
-        node.await_object(&format!("{dir}/old"), b"1");
-        let refusal = node.refuse_uploads(&format!("{dir}/"));
+    fn write_job(&mut self) {
+        let program = &mut self.program;
         program.run("write(d + 'tmp', model); os.rename(d + 'tmp', d + 'model')");
         program.run("write(d + 'old', b'2'); write(d + 'old', b'3')");
         program.run("write(d + 'junk', b'x'); os.remove(d + 'junk'); write(d + 'first', b'a')");
         program.run("log = os.open(d + 'log', os.O_WRONLY | os.O_CREAT)");
-        program.run("os.write(log, b'one'); os.fsync(log)");
-        refusal
+        program.run("os.write(log, b'one'); os.fsync(log); write(d + '_SUCCESS', b'')");
     }
-}
 
-fn files_survive_kills(versions: Versions) {
-    let mut writing = Writing::start(versions);
-    for kill in [Kill::Nothing, Kill::Host, Kill::Worker] {
-        let dir = format!("{kill:?}");
-        let refusal = writing.write_job(&dir);
-        writing.kill(kill);
-        let program = &mut writing.program;
+    fn read_job(&mut self) {
+        let program = &mut self.program;
         program.run("assert read(d + 'model') == model and read(d + 'old') == b'3'");
-        program.run("os.rename(d + 'first', d + 'second'); os.write(log, b', two'); os.close(log)");
+        program.run("assert sorted(os.listdir(d)) == ['_SUCCESS', 'first', 'log', 'model', 'old']");
+    }
+
+    /// Lets the under store take all but the `model`, and then that, too. The marker has to wait for it.
+    fn let_store_take_job(&mut self, refusal: FaultHandle) {
+        let node = &self.cluster.node;
+        let slow = node.refuse_uploads("job/model");
+        drop(refusal);
+        node.await_object("job/old", b"3");
+        node.await_object("job/first", b"a");
+        assert!(slow.wait_for_hits(2, RECOVERY));
+        assert_eq!(node.object("job/_SUCCESS"), None);
+        slow.lift();
+        node.await_object("job/_SUCCESS", b"");
+        assert!(node.object("job/model") == Some(model()));
+    }
+
+    /// Changes the files of a job, and renames their directory to `dir` while `log` is open.
+    fn end_job(&mut self, dir: &str) {
+        let program = &mut self.program;
+        program.run("os.rename(d + 'first', d + 'second')");
         program.run("with open(d + 'second', 'ab') as file: file.write(b'b')");
-        program.run("write(d + '_SUCCESS', b'')");
-        writing.kill(kill);
-        let shown = "['_SUCCESS', 'log', 'model', 'old', 'second']";
-        let list = format!("assert sorted(os.listdir(d)) == {shown}, os.listdir(d)");
-        writing.program.run(&list);
-        let others = [("old", "3"), ("second", "ab"), ("log", "one, two")];
-        writing.persist(&dir, refusal, &others);
-        writing.program.run(&list);
-    }
-}
-
-fn files_follow_their_directory(versions: Versions) {
-    let mut writing = Writing::start(versions);
-    for kill in [Kill::Nothing, Kill::Host, Kill::Worker] {
-        let [from, to] = ["from", "to"].map(|name| format!("{name}-{kill:?}"));
-        let (node, program) = (&writing.cluster.node, &mut writing.program);
-        program.run(&format!("a, b = '{from}', '{to}'; os.mkdir(a)"));
-        program.run("write(a + '/stored', b's')");
-        node.await_object(&format!("{from}/stored"), b"s");
-        let refusal = node.refuse_uploads(&format!("{from}/"));
-        program.run("log = os.open(a + '/log', os.O_WRONLY | os.O_CREAT); os.write(log, b'one')");
-        program.run("write(a + '/dirty', b'd')");
-        // The rename uploads the dirty files below it.
-        refusal.lift();
-        program.run("os.rename(a, b)");
-        let refusals = node.refuse_uploads(&format!("{to}/"));
-        program.run("write(b + '/model', model); write(b + '/_SUCCESS', b'')");
-        writing.kill(kill);
-        let program = &mut writing.program;
+        program.run(&format!("os.rename(d, '{dir}')"));
         program.run("os.write(log, b', two'); os.close(log)");
-        program.run("assert read(b + '/model') == model and not os.path.exists(a)");
-        let others = [("stored", "s"), ("dirty", "d"), ("log", "one, two")];
-        writing.persist(&to, refusals, &others);
+        self.assert_stored(dir, [("second", "ab"), ("log", "one, two")]);
+    }
+
+    /// The under store has the job in `dir` by now, with these two files.
+    fn assert_stored(&mut self, dir: &str, changed: [(&str, &str); 2]) {
+        let model = String::from_utf8(model()).unwrap();
+        let others = [("_SUCCESS", ""), ("model", &model), ("old", "3")];
+        for (name, content) in changed.into_iter().chain(others) {
+            let name = format!("{dir}/{name}");
+            let stored = self.cluster.node.object(&name);
+            assert!(stored.as_deref() == Some(content.as_bytes()), "{name}");
+            self.expected.push(name);
+        }
+        self.cluster.assert_clean_with(&self.expected);
     }
 }
 
-fn the_worker_takes_over(versions: Versions) {
+fn files_survive_kills(versions @ [_, workers, host]: Versions) {
     let mut writing = Writing::start(versions);
-    let refusal = writing.write_job("job");
-    writing.program.run("write(d + '_SUCCESS', b'')");
-    writing.cluster.node.process.kill();
-    writing.cluster.node.keeper.kill();
-    let node = &writing.cluster.node;
-    let slow = node.refuse_uploads("job/model");
-    drop(refusal);
-    assert!(slow.wait_for_hits(1, RECOVERY));
-    let others = [("old", "3"), ("first", "a"), ("log", "one")];
-    writing.persist("job", slow, &others);
+    for victim in ["nothing", "host", "worker"] {
+        writing.begin_job("job");
+        writing.write_job();
+        assert!(writing.cluster.node.object("job/model") == Some(model()));
+        match victim {
+            "host" => writing.cluster.replace_host(host, Signal::KILL),
+            "worker" => writing.cluster.kill_own_worker(workers),
+            _ => {}
+        }
+        writing.read_job();
+        writing.end_job(victim);
+    }
 }
 
 #[test]
@@ -173,24 +141,35 @@ fn files_of_an_old_host_survive_kills_with_new_workers() {
 
 #[test]
 #[ignore = "needs the last release: make upgrade-processes"]
-fn files_of_a_new_host_follow_their_directory_with_old_workers() {
-    files_follow_their_directory(NEW_HOST);
+fn a_new_host_stores_the_dirty_files_of_an_old_one() {
+    for signal in [Signal::TERM, Signal::KILL] {
+        let (mut writing, refusal) = Writing::with_dirty_files();
+        writing.cluster.replace_host(New, signal);
+        assert!(refusal.wait_for_hits(refusal.hits() + 6, RECOVERY));
+        writing.read_job();
+        writing.let_store_take_job(refusal);
+        writing.end_job("done");
+    }
 }
 
 #[test]
 #[ignore = "needs the last release: make upgrade-processes"]
-fn files_of_an_old_host_follow_their_directory_with_new_workers() {
-    files_follow_their_directory(OLD_HOST);
+fn an_old_host_stores_its_dirty_files_through_a_new_worker() {
+    let (mut writing, refusal) = Writing::with_dirty_files();
+    writing.cluster.kill_own_worker(New);
+    writing.read_job();
+    writing.let_store_take_job(refusal);
+    writing.end_job("done");
 }
 
 #[test]
 #[ignore = "needs the last release: make upgrade-processes"]
-fn an_old_worker_uploads_the_files_of_a_new_host_without_successor() {
-    the_worker_takes_over(NEW_HOST);
-}
-
-#[test]
-#[ignore = "needs the last release: make upgrade-processes"]
-fn a_new_worker_uploads_the_files_of_an_old_host_without_successor() {
-    the_worker_takes_over(OLD_HOST);
+fn a_new_worker_stores_the_dirty_files_of_an_old_host_without_successor() {
+    let (mut writing, refusal) = Writing::with_dirty_files();
+    writing.cluster.node.process.kill();
+    writing.cluster.node.keeper.kill();
+    writing.cluster.kill_own_worker(New);
+    writing.let_store_take_job(refusal);
+    writing.cluster.node.await_clean();
+    writing.assert_stored("job", [("first", "a"), ("log", "one")]);
 }

@@ -2,7 +2,7 @@
 
 use super::{Cluster, Version, Version::*};
 use crate::node::{in_place::content, program::Program, *};
-use forebay_testkit::s3::{Backend as _, FaultHandle};
+use forebay_testkit::s3::Backend as _;
 
 /// The volumes: their directories in the under store, and how they write.
 const THROUGH: &str = "through";
@@ -50,11 +50,6 @@ impl User {
         self.program.run(&format!("{line} # in {}", self.dir));
     }
 
-    /// With `write=back`, keeps the files dirty whose names start with "dirty".
-    fn refuse_uploads(&self, node: &Node) -> Option<FaultHandle> {
-        (self.dir != THROUGH).then(|| node.refuse_uploads(&format!("{}/dirty", self.dir)))
-    }
-
     /// The volume shows exactly these files, and the under store gets them. Returns their keys.
     fn assert_saved(&self, node: &Node, files: &[(&str, &[u8])]) -> Vec<String> {
         let mut shown: Vec<_> = files.iter().map(|(name, _)| *name).collect();
@@ -81,7 +76,9 @@ fn upgrade(workers: Version, signal: Signal, dir: &'static str) {
     user.run("read('cached'); reader = os.open('cached', O_RDONLY)");
     user.run("posix_fadvise(reader, 0, 0, POSIX_FADV_DONTNEED)");
     user.run("assert os.read(reader, 2) == b'01'");
-    let refusal = user.refuse_uploads(node);
+    // A new worker keeps no dirty files before the upgrade is finished.
+    let writes_back = dir != THROUGH && workers == Old;
+    let refusal = writes_back.then(|| node.refuse_uploads(&format!("{dir}/dirty")));
     user.run("new = os.open('new', O_WRONLY | O_CREAT); os.write(new, b'a')");
     user.run("write('dirty', b'a'); write('dirty-open', b'a')");
     user.run("dirty = os.open('dirty-open', O_WRONLY | O_APPEND)");
@@ -92,6 +89,7 @@ fn upgrade(workers: Version, signal: Signal, dir: &'static str) {
 
     cluster.replace_host(New, signal);
     user.run("assert os.read(reader, 1) == b'2' and read('dirty') == b'a'");
+    drop(refusal);
     user.run("os.write(new, b'b'); os.write(dirty, b'b'); os.rename('dirty', 'dirty-renamed')");
     user.run("os.write(large, b'c'); fsync(large); m[2:3] = b'c'; m.flush()");
     user.run("assert read('large')[:4] == read('mapped')[:4] == b'abc.'");
@@ -101,7 +99,6 @@ fn upgrade(workers: Version, signal: Signal, dir: &'static str) {
     cluster.replace_host(New, Signal::KILL);
     user.run("os.write(large, b'd'); m[3:4] = b'd'; m.close()");
     user.run("for fd in reader, new, dirty, large, mapped: close(fd)");
-    drop(refusal);
     let files: [(_, &[u8]); _] = [
         ("cached", b"other"),
         ("new", b"ab"),
@@ -150,7 +147,6 @@ fn roll_back(others: Version, signal: Signal, dir: &'static str) {
     user.run("moved = os.open('from', O_RDONLY); os.read(moved, 1); rename('from', 'to')");
     user.run("large = os.open('large', O_WRONLY); os.write(large, b'a')");
     user.run("mapped = os.open('mapped', O_RDWR); m = mmap.mmap(mapped, 0); m[:1] = b'a'");
-    let refusal = user.refuse_uploads(node);
     user.run("new = os.open('new', O_RDWR | O_CREAT); os.write(new, b'a')");
     user.run("write('dirty', b'a'); write('dirty-read', b'a'); write('dirty-open', b'a')");
     user.run("dirty_reader = os.open('dirty-read', O_RDONLY)");
@@ -181,7 +177,6 @@ fn roll_back(others: Version, signal: Signal, dir: &'static str) {
     user.run("for fd in reader, early, late, moved, dirty_reader: close(fd)");
     user.run("assert read('dirty') == b'a'; rename('dirty', 'dirty-renamed')");
     user.run("assert read('closed') == b'Closed'; write('closed', b'again')");
-    drop(refusal);
     let files: [(_, &[u8]); _] = [
         ("read", b"read"),
         ("idle", b"2dle"),

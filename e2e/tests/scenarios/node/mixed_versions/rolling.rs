@@ -53,7 +53,10 @@ fn changes_reach_holder_and_store_in_each_mixture_of_versions() {
         node.process = daemon_of(host, "node", &node.world.dir.path().join("node.toml"));
         let mut program = writer(node, &writable_volume(node, "back"));
         node.await_workers();
-        let (refusal, replicas) = (node.refuse_uploads(""), node.cache(1, "dirty"));
+        // A new FUSE host, or its new worker, writes through.
+        let writes_back = [host, origin] == [&programs[0]; 2];
+        let refusal = writes_back.then(|| node.refuse_uploads(""));
+        let replicas = node.cache(1, "dirty");
         for change in [
             "put(0, 20 * M)",
             "put(20 * M, 4096)",
@@ -62,12 +65,14 @@ fn changes_reach_holder_and_store_in_each_mixture_of_versions() {
         ] {
             program.run(&format!("{change}; both(os.fsync)"));
             let is_model = |name: &String| fs::read(replicas.join(name)).ok() == Some(model(node));
-            assert!(
-                names(&replicas).iter().any(is_model),
-                "mixture {mixture}: {change}"
-            );
+            let is_safe = if writes_back {
+                names(&replicas).iter().any(is_model)
+            } else {
+                node.object("f") == Some(model(node))
+            };
+            assert!(is_safe, "mixture {mixture}: {change}");
         }
-        refusal.lift();
+        drop(refusal);
         for line in [
             "both(os.close)",
             "fds = reopen(); put(17 * M, 1); both(os.close)",
