@@ -261,6 +261,36 @@ fn no_change_of_a_name_waits_for_the_store() {
     }
 }
 
+/// MinIO lists nothing below an object.
+#[test]
+fn a_directory_takes_the_place_of_a_file_only_when_the_store_has_deleted_that() {
+    let [store, _] = Store::both(BACK);
+    let at = |name: &str| store.world.at(name);
+    let local = store.mount();
+    for dir in ["old", "new", "new/inner", "moved"] {
+        fs::create_dir(at(dir)).unwrap();
+    }
+    for file in ["a", "b", "old/inner"] {
+        fs::write(at(file), "file").unwrap();
+    }
+    for file in ["a", "b", "old/inner"] {
+        store.assert_has(file, "file");
+    }
+
+    fs::remove_file(at("a")).unwrap();
+    fs::create_dir(at("a")).unwrap();
+    assert_eq!(store.get("a"), None);
+
+    fs::remove_file(at("b")).unwrap();
+    fs::rename(at("moved"), at("b")).unwrap();
+    assert_eq!(store.get("b"), None);
+
+    fs::remove_file(at("old/inner")).unwrap();
+    fs::rename(at("new"), at("old")).unwrap();
+    assert_eq!(store.get("old/inner"), None);
+    assert!(local.stop().unwrap().success());
+}
+
 #[test]
 fn names_can_be_swapped_before_the_store_has_followed() {
     let store = Store::bucket(BACK);

@@ -83,6 +83,9 @@ impl WriteThrough {
         if moved.map_or(Ok(false), |dir| self.meta.has_more_below(dir, MAX_RENAMED))? {
             return Ok(None);
         }
+        if self.meets_stored_file(op, moved)? {
+            return Ok(None);
+        }
         let mut changed = op.clone();
         if let Some(ino) = origin.extends {
             continue_from(&self.meta, ino, &mut changed)?;
@@ -202,6 +205,28 @@ impl WriteThrough {
             Op::Rename { parent, name, .. } => self.meta.subdirectory(*parent, name)?,
             _ => None,
         })
+    }
+
+    /// Whether the operation puts a directory where the store still has a file. MinIO lists nothing below such a file, so a
+    /// comparison would take the directory for empty. `moved`: the directory that it renames.
+    fn meets_stored_file(&self, op: &Op, moved: Option<Ino>) -> Result<bool> {
+        let makes_directory = moved.is_some() || matches!(op, Op::Mkdir { .. });
+        let new = self.subtrees(&names(op)).pop();
+        let Some((mount, prefix)) = new.filter(|_| makes_directory) else {
+            return Ok(false);
+        };
+        for (key, _) in self.meta.outbox(mount, &prefix)? {
+            let mut found = moved.filter(|_| !key.ends_with(b"/"));
+            for name in key[prefix.len()..].split(|byte| *byte == b'/') {
+                let Some(dir) = found else { break };
+                found = self.meta.subdirectory(dir, &Name::new(name.to_vec())?)?;
+            }
+            if found.is_some() {
+                return Ok(true);
+            }
+        }
+        let own = &prefix[..prefix.len() - 1];
+        Ok(self.meta.outbox_row(mount, own)?.is_some())
     }
 
     /// The answer for the successor of a FUSE host, which may publish a content again. `Stale`: its file has gone on since.
