@@ -63,7 +63,7 @@ impl FailedUploads {
         let mut files = self.files;
         files.retain(|(_, file)| is_within(&file.path, &target.path));
         let why = if files.is_empty() {
-            "see 'forebay fs problems'"
+            "give a path that 'forebay fs problems' lists as unsent, or as refused by the store"
         } else {
             "dirty ones are retried automatically"
         };
