@@ -189,7 +189,7 @@ pub(crate) async fn node(file: &Path) -> Result<(), Failure> {
     if host.outlives_process() {
         // A clean shutdown would answer pending requests with errors. The successor answers them
         // instead.
-        host.settle().await;
+        let _settled = host.settle().await;
         std::process::exit(0);
     }
     host.close().await;

@@ -333,6 +333,7 @@ impl<B: Backing> Fs<B> {
 
     /// Waits until what was written to a file is as safe as its mount promises.
     pub(crate) async fn save(&self, node: Ino, durability: Durability) -> Result<()> {
+        let _saving = super::saves::begin().await;
         let saved = match self.drafts.reader(node) {
             Some(draft) => draft.sync(durability).await.map_err(Failure::from),
             None if durability == Durability::PowerCut && self.inodes().is_open(node) => {

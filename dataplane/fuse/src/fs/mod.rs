@@ -26,6 +26,7 @@ mod parting;
 mod reading;
 mod replaced_directories;
 mod request;
+pub(crate) mod saves;
 mod second_open;
 mod seen;
 mod serial;

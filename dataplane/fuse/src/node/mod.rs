@@ -14,7 +14,7 @@ mod volume;
 mod volumes;
 
 use crate::{
-    fs::usage,
+    fs::{saves, usage},
     host::guard_cpu_latency,
     keeper::KeeperClient,
     kernel::{cpu_latency::CpuLatencyGuard, features::KernelFeatures},
@@ -123,9 +123,11 @@ impl NodeHost {
         }
     }
 
-    /// Answers what only this process can answer before it ends.
-    pub async fn settle(&self) {
+    /// Answers what only this process can answer before it ends. It saves no file while the result lives.
+    pub async fn settle(&self) -> impl Sized + use<> {
+        let ended = saves::end_all().await;
         usage::all_answered().await;
+        ended
     }
 
     /// Resolves when no volume is mounted.

@@ -167,6 +167,21 @@ fn an_open_that_waits_for_the_store_outlives_the_fuse_host() {
 }
 
 #[test]
+fn a_fuse_host_that_stops_finishes_a_short_upload() {
+    let mut node = Node::start();
+    let file = writable_volume(&node, "through").join("log");
+    let slow = Fault::new(Effect::Delay(Duration::from_millis(300))).on(Op::Put);
+    let slow = node.world.server.inject(slow);
+    let mut writer = python(APPEND_ONCE, &file, Path::new("one"));
+    assert!(slow.wait_for_hits(1, PATIENCE));
+    assert!(node.process.terminate().unwrap().success());
+    assert_eq!(node.calls("Publish"), 1);
+    node.process = start_host(node.world.dir.path());
+    assert!(writer.wait().unwrap().success());
+    node.detach("1");
+}
+
+#[test]
 fn a_repeated_change_of_a_name_waits_for_its_first_attempt() {
     let mut node = Node::start();
     let file = writable_volume(&node, "through").join("old");
