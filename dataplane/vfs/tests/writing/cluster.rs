@@ -22,6 +22,8 @@ use tempfile::TempDir;
 use tokio::sync::{Mutex, RwLock};
 
 const MEMORY: u64 = 64 << 20;
+/// Longer than leases and notices are awaited.
+const STALL: std::time::Duration = std::time::Duration::from_secs(8);
 
 /// A process with what it runs.
 struct Running<T> {
@@ -199,6 +201,7 @@ impl Cluster {
                 kill_master(&mut master).await;
                 *master = start_master(self.config.clone()).await;
             }
+            Victim::Stalled => node.host.read().await.process.stall(STALL).await,
             Victim::Worker => {
                 worker.kill().await;
                 *worker = start_worker(&node.dir, &node.master).await;

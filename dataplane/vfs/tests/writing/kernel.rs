@@ -235,6 +235,8 @@ impl Kernel {
         while flock(LockKind::Unlock).await.is_err() {
             sleep(Duration::from_millis(100)).await;
         }
+        // The other node takes the lock before `close` has published the byte.
+        sleep(Duration::from_millis(500)).await;
         let saved = writer.sync(Durability::Crash).await;
         let _ = writer.close().await;
         Ok(saved

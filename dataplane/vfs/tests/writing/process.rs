@@ -4,6 +4,8 @@ use forebay_service::Shutdown;
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
 
+const THREADS: usize = 2;
+
 pub(crate) struct Process {
     runtime: Option<Runtime>,
     pub(crate) handle: Handle,
@@ -13,7 +15,7 @@ pub(crate) struct Process {
 impl Process {
     pub(crate) fn new(name: &str) -> Process {
         let runtime = Builder::new_multi_thread()
-            .worker_threads(2)
+            .worker_threads(THREADS)
             .thread_name(name)
             .enable_all()
             .build()
@@ -23,6 +25,12 @@ impl Process {
             runtime: Some(runtime),
             shutdown: Shutdown::new(),
         }
+    }
+
+    /// Lets no task run for a while, as `SIGSTOP` would.
+    pub(crate) async fn stall(&self, time: Duration) {
+        let block = |_| self.handle.spawn(async move { std::thread::sleep(time) });
+        futures::future::join_all((0..THREADS).map(block)).await;
     }
 
     /// Drops each task where it waits. Only then do the threads outside of the runtime learn of the end.

@@ -47,6 +47,8 @@ pub(crate) enum Mode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Victim {
     Leader,
+    /// A FUSE host that only stands still, until the leader has given up on it.
+    Stalled,
     /// Its successor knows nothing of its drafts.
     FuseHost,
     Worker,
@@ -96,7 +98,7 @@ pub(crate) enum Call {
     Read(File),
     /// Reads the file on the other node.
     ReadElsewhere(File),
-    /// Opens or creates the [`COUNTER`], locks it, appends a byte, unlocks it and closes it.
+    /// Opens or creates the [`COUNTER`], locks it, appends a byte, unlocks it and closes it a moment later.
     Count,
     Remove(File),
     Rename(File, File),
@@ -128,6 +130,7 @@ impl Round {
         let mode = modes[seed as usize % modes.len()];
         let victims = [
             Victim::Leader,
+            Victim::Stalled,
             Victim::FuseHost,
             Victim::Worker,
             Victim::Node,
