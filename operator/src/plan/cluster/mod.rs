@@ -375,7 +375,10 @@ fn unsent(observed: &Observed<'_>) -> Option<Finding> {
         let message = "waiting for the masters to report whether workers have unsent files";
         return Some(Finding::yes(DELETION_BLOCKED, Reason::NoLeader, message));
     }
-    let files = view::sum(view.workers.iter().map(|worker| worker.unsent_files));
+    let unsent = view.workers.iter().map(|worker| worker.unsent_files);
+    // An abandoned Dataset leaves its mounts behind.
+    let dirty = view.usage.values().filter_map(|usage| usage.dirty.as_ref());
+    let files = view::sum(unsent.chain(dirty.map(|dirty| dirty.files)));
     let message = format!(
         "workers have the only copy of files that were not uploaded ({files}): list them with 'forebay fs problems', and retry or discard them"
     );

@@ -380,6 +380,13 @@ fn a_cluster_in_use_stays() {
     };
     let mut with_unsent = Case::default();
     with_unsent.view.workers[1].unsent_files = 1;
+    let mut with_dirty = Case::default();
+    let dirty = forebay_proto::v1::DirtyFiles {
+        files: 1,
+        ..Default::default()
+    };
+    let usage = std::sync::Arc::make_mut(&mut with_dirty.view.usage);
+    usage.entry("/ns/abandoned".to_owned()).or_default().dirty = Some(dirty);
     let unasked = Case {
         view: View::default(),
         ..Case::default()
@@ -387,6 +394,7 @@ fn a_cluster_in_use_stays() {
     for (case, blocked) in [
         (Case::default(), None),
         (with_unsent, Some(Reason::UnsentFiles)),
+        (with_dirty, Some(Reason::UnsentFiles)),
         (unasked, Some(Reason::NoLeader)),
         (used(), Some(Reason::InUse)),
         (unread("ns"), Some(Reason::Unreadable)),
