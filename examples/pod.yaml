@@ -8,7 +8,7 @@ spec:
   restartPolicy: Never
   containers:
   - name: reader
-    image: python:3.13-slim
+    image: python:3.15-slim
     command:
     - python3
     - -c

@@ -26,7 +26,7 @@ test-python: lint-scripts test-build python-env
 # Needs micromamba, because the PyTorch of PyPI brings gigabytes of CUDA.
 training-env:
 	@[ -x $(TRAINING_ENV)/bin/pip ] || micromamba create --quiet --yes --prefix $(TRAINING_ENV) --channel conda-forge \
-		python=3.13 pip pytorch-cpu=2.14.1
+		python=3.14 pip pytorch-cpu=2.14.1
 	@$(TRAINING_ENV)/bin/python $(PIP) install --root-user-action=ignore -c clients/python/requirements.txt \
 		flit_core fsspec numpy pytest pytest-timeout accelerate==1.16.0 lightning==2.6.6 tensorflow-cpu==2.22.1 torchdata==0.11.0
 	@$(TRAINING_ENV)/bin/python $(INSTALL_PACKAGE) --root-user-action=ignore

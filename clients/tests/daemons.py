@@ -13,11 +13,9 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from http.client import HTTPConnection
 from pathlib import Path
-from typing import IO, TypeVar
+from typing import IO
 
 TIMEOUT_SECONDS = 120
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -123,7 +121,7 @@ def reserve_port(cleanup: ExitStack) -> int:
     return int(holder.getsockname()[1])
 
 
-def until(
+def until[T](
     holds: Callable[[], T | None], what: str = "", *, seconds: float = 90, interval: float = 0.1
 ) -> T:
     """Calls `holds` until its result is true, and returns that result."""

@@ -8,7 +8,7 @@ spec:
   securityContext: {runAsNonRoot: true, runAsUser: 1000, seccompProfile: {type: RuntimeDefault}}
   containers:
   - name: follower
-    image: python:3.13-slim
+    image: python:3.15-slim
     command: [python3, -u, /job/follow.py, /data]
     securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
     volumeMounts:

@@ -20,7 +20,7 @@ spec:
         labelSelector: {matchLabels: {app: spark-scan}}
       containers:
       - name: executor
-        image: python:3.13-slim
+        image: python:3.15-slim
         command: [python3, /job/scan.py, /data]
         env:
         - {name: EXECUTORS, value: "2"}

@@ -20,7 +20,7 @@ spec:
         labelSelector: {matchLabels: {app: training}}
       containers:
       - name: train
-        image: python:3.13-slim
+        image: python:3.15-slim
         command: [python3, /job/train.py, /data]
         env:
         - {name: WORLD_SIZE, value: "2"}

@@ -23,7 +23,7 @@ spec:
       - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 5}
       containers:
       - name: checkpoints
-        image: python:3.13-slim
+        image: python:3.15-slim
         command: [python3, -u, -c]
         args:
         - |

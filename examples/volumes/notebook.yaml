@@ -19,7 +19,7 @@ spec:
       securityContext: {runAsNonRoot: true, runAsUser: 1000, fsGroup: 100, seccompProfile: {type: RuntimeDefault}}
       containers:
       - name: notebook
-        image: python:3.13
+        image: python:3.15
         env: [{name: HOME, value: /data}]
         command: [sh, -ec]
         args:

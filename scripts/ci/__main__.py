@@ -59,7 +59,7 @@ def read_history(file: Path) -> dict[str, str]:
     """The commit at which each step has last passed on this machine, the latest one last."""
     try:
         return dict(json.loads(file.read_text()))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return {}
 
 

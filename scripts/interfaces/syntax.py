@@ -31,7 +31,7 @@ class Node:
         """Its source on one line."""
         return " ".join((self.raw.text or b"").decode().split())
 
-    def field(self, name: str) -> "Node":
+    def field(self, name: str) -> Node:
         if child := self.raw.child_by_field_name(name):
             return Node(self.path, child)
         raise GenerationError(f"{self.path}: `{self.text[:60]}` has no {name}")
@@ -40,7 +40,7 @@ class Node:
         """Empty if the node lacks this field."""
         return self.field(field).text if self.raw.child_by_field_name(field) else ""
 
-    def children(self, *kinds: str) -> list["Node"]:
+    def children(self, *kinds: str) -> list[Node]:
         """Its children of these kinds, or all but comments and punctuation."""
         found = [Node(self.path, each) for each in self.raw.named_children if not each.is_extra]
         return [each for each in found if not kinds or each.kind in kinds]
@@ -49,7 +49,7 @@ class Node:
         """The words in its children of one kind, such as its modifiers."""
         return [word for child in self.children(kind) for word in child.text.split()]
 
-    def find(self, *kinds: str) -> Iterator["Node"]:
+    def find(self, *kinds: str) -> Iterator[Node]:
         """The nodes of these kinds at and below it, in the order of the source."""
         if self.kind in kinds:
             yield self

@@ -60,11 +60,11 @@ class Command:
     usage: str
     arguments: list[Argument] = field(default_factory=list)
     common: list[Argument] = field(default_factory=list)
-    subcommands: list["Command"] = field(default_factory=list)
+    subcommands: list[Command] = field(default_factory=list)
     # Examples and other text after the options.
     epilogue: list[str] = field(default_factory=list)
 
-    def descendants(self) -> Iterator["Command"]:
+    def descendants(self) -> Iterator[Command]:
         for subcommand in self.subcommands:
             yield subcommand
             yield from subcommand.descendants()

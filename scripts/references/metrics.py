@@ -224,7 +224,7 @@ def scrape(programs: Path) -> dict[str, dict[str, Metric]]:
             stack.callback(kill, daemon)
             try:
                 served[command] = parse(wait_for_metrics(daemon, http))
-            except (OSError, WaitError):
+            except OSError, WaitError:
                 raise GenerationError(f"`{command}` serves no metrics: {last_line(log)}") from None
         return served
 

@@ -6,7 +6,7 @@ import os
 import re
 import uuid
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 import boto3
@@ -14,7 +14,6 @@ import duckdb
 from botocore.config import Config
 from testbed import KMS_KEY, REPOSITORY, Gateway, Service, Testbed
 
-T = TypeVar("T")
 # boto3 has no types.
 S3 = Any
 
@@ -173,7 +172,7 @@ class Lake:
         """Returns how many bytes gateways and the store have exchanged."""
         return self._proxy.traffic()
 
-    def read_twice(self, read: Callable[[], T]) -> list[T]:
+    def read_twice[T](self, read: Callable[[], T]) -> list[T]:
         """Returns both results, after checking that only the first needed the store."""
         start = len(self.requests())
         first = read()

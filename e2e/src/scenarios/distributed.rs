@@ -13,7 +13,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
         .as_ref()
         .context("it needs nodes that it may turn off")?;
     for image in [
-        "python:3.13-slim",
+        "python:3.15-slim",
         "pytorch/pytorch:2.10.0-cuda12.8-cudnn9-runtime",
     ] {
         cluster.python(image)?;

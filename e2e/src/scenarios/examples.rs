@@ -3,7 +3,7 @@
 use anyhow::{Context, ensure};
 use forebay_testkit::kubernetes::{PATIENCE, Trial};
 
-const IMAGE: &str = "python:3.13-slim";
+const IMAGE: &str = "python:3.15-slim";
 /// Files that are trained with; each is read in every epoch.
 const FILES: u64 = 500;
 const FILE: u64 = 50_000;

@@ -7,7 +7,7 @@ use forebay_testkit::kubernetes::{PATIENCE, ThrowAway, Trial};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-const IMAGE: &str = "python:3.13-slim";
+const IMAGE: &str = "python:3.15-slim";
 const PROGRAM: &str = include_str!("counter.py");
 const MODES: [&str; 2] = ["back", "through"];
 /// Increments that each pod must add between two faults.

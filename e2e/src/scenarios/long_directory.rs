@@ -5,7 +5,7 @@ use forebay_testkit::kubernetes::{PATIENCE, Reader, Trial};
 use serde_json::{Value, json};
 use std::time::Instant;
 
-const IMAGE: &str = "python:3.13-slim";
+const IMAGE: &str = "python:3.15-slim";
 const STORE: &str = include_str!("../../tests/benchmarks/sizes/store.py");
 const LISTER: &str = include_str!("../../tests/benchmarks/sizes/lister.py");
 /// The number of training images in the `retinanet` benchmark, which are all in one directory.

@@ -28,7 +28,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     // The disk of the test machine may be fuller than the default allows.
     let manifest = include_str!("../../../examples/migration/cluster.yaml");
     kubectl.apply(&manifest.replace("hostPath:", "minFreePercent: 0, hostPath:"))?;
-    cluster.python("python:3.13-slim")?;
+    cluster.python("python:3.15-slim")?;
     let hdfs = start_hdfs(trial, cluster)?;
     // Another scenario may have created it.
     if trial.bucket.keys("bucket", "orders/").is_err() {

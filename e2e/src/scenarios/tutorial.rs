@@ -11,7 +11,7 @@ const PAGE: &str = "docs/start/kubernetes.md";
 const INDENT: &str = "    ";
 /// The images that `examples/bucket` names.
 const MINIO: &str = "minio/minio:RELEASE.2025-09-07T16-13-09Z";
-const PYTHON: &str = "python:3.13-slim";
+const PYTHON: &str = "python:3.15-slim";
 
 pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     if let Some(cluster) = &trial.throw_away {

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     if let Some(cluster) = &trial.throw_away {
-        cluster.python("python:3.13")?;
+        cluster.python("python:3.15")?;
         cluster.python("spark:4.0.1-python3")?;
     }
     trial.cluster("default")?;

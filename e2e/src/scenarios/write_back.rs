@@ -18,7 +18,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
         .iter()
         .find(|node| **node != home)
         .context("a second node")?;
-    cluster.python("python:3.13-slim")?;
+    cluster.python("python:3.15-slim")?;
     // The operator and the only master must survive.
     kubectl.run(&["cordon", victim])?;
     let there = format!("--field-selector=spec.nodeName={victim}");

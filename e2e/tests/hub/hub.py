@@ -70,7 +70,7 @@ class Server(ThreadingTCPServer):
     daemon_threads = True
     request_queue_size = 4096
 
-    def __init__(self, host: str, handler: type["Handler"], state: State) -> None:
+    def __init__(self, host: str, handler: type[Handler], state: State) -> None:
         super().__init__((host, 0), handler)
         self.state = state
         self.url = f"http://{host}:{self.server_address[1]}"

@@ -17,7 +17,7 @@ spec:
         labelSelector: {matchLabels: {table: orders}}
       containers:
       - name: append
-        image: python:3.13-slim
+        image: python:3.15-slim
         command: [python3, -u, /job/orders.py, append, /data]
         resources:
           requests: {cpu: 100m, memory: 128Mi}
@@ -53,7 +53,7 @@ spec:
         labelSelector: {matchLabels: {table: orders}}
       containers:
       - name: read
-        image: python:3.13-slim
+        image: python:3.15-slim
         command: [python3, -u, /job/orders.py, read, /data]
         resources:
           requests: {cpu: 100m, memory: 128Mi}

@@ -7,7 +7,7 @@ import os
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 # fsspec has no type information.
@@ -113,7 +113,7 @@ class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         info = self.info(path)
         if "mtime" not in info:
             raise IsADirectoryError(errno.EISDIR, "only a mount has times of directories", path)
-        return datetime.fromtimestamp(info["mtime"], timezone.utc)
+        return datetime.fromtimestamp(info["mtime"], UTC)
 
     # Content
 

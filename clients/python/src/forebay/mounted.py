@@ -7,13 +7,10 @@ import shutil
 import stat
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeVar
 
 from .claim import Claim, Info
 from .files import open_file, read_range
 from .mounted_draft import open_draft
-
-T = TypeVar("T")
 
 _TYPES = {stat.S_IFREG: "file", stat.S_IFDIR: "directory"}
 # Up to this many files of a directory are not worth a second listing.
@@ -146,7 +143,7 @@ class MountedClaim(Claim):
                 os.setxattr(local, "user.forebay.unlink", os.fsencode(names), os.XATTR_REPLACE)
         return self.children(path)
 
-    def _existing(self, path: str, call: Callable[[str], T], *, follow: bool = True) -> T:
+    def _existing[T](self, path: str, call: Callable[[str], T], *, follow: bool = True) -> T:
         """Calls a function with a local path that another node may have just created."""
         try:
             return call(self._resolve(path, follow=follow))
@@ -156,7 +153,7 @@ class MountedClaim(Claim):
         self.catch_up()
         return call(self._resolve(path, follow=follow))
 
-    def _creating(self, path: str, call: Callable[[str], T], *, follow: bool = True) -> T:
+    def _creating[T](self, path: str, call: Callable[[str], T], *, follow: bool = True) -> T:
         """Calls a function with a local path, whose parents appear as in an object store."""
         local = self._resolve(path, follow=follow)
         try:

@@ -6,9 +6,7 @@ state after the first item of the epoch, and the number of items to skip from th
 
 import copy
 from collections.abc import Iterator, Mapping
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
 class Position:
@@ -51,7 +49,7 @@ def position_of(source: object) -> Position | None:
     return Position(source) if is_stateful else None
 
 
-class StatefulIterator(Iterator[T]):
+class StatefulIterator[T](Iterator[T]):
     def __init__(self, items: Iterator[T], position: Position) -> None:
         self._items = items
         self.state_dict = position.state_dict

@@ -4,16 +4,14 @@ import itertools
 import os
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Sized
-from typing import Any, Generic, TypeVar, cast
+from typing import Any, cast
 
 from .claims import StrPath
 from .position import Position, StatefulIterator, position_of
 from .sender import MAX_AHEAD, Sender
 
-T = TypeVar("T")
 
-
-class PrefetchSampler(Generic[T]):
+class PrefetchSampler[T]:
     """Yields what `sampler` yields, and has the files loaded `ahead` files before their turn.
 
     `paths[index]` is the file of an index, as a local path or a `forebay://` URL. A sampler that
@@ -111,6 +109,6 @@ class PrefetchSampler(Generic[T]):
         return [os.fspath(self.paths[index]) for index in indices]
 
 
-def _drain(iterator: Iterator[T]) -> Iterator[T]:
+def _drain[T](iterator: Iterator[T]) -> Iterator[T]:
     """The iterator of a sampler need not have `__iter__`."""
     return map(next, itertools.repeat(iterator))

@@ -11,7 +11,6 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TypeVar
 
 import results
 import spark
@@ -19,8 +18,6 @@ from lake import MAGIC_COMMITTER, client, duckdb_on, duckdb_with, isolate, s3a
 from spark import Job, Rows, Settings
 from testbed import Proxy, Service, Testbed, testbed
 from tpc_tables import generate
-
-T = TypeVar("T")
 
 STORE_DELAY_MS = 20
 LOCAL, STORE, MINIO = "local directory", f"store at {STORE_DELAY_MS} ms", "MinIO without delay"
@@ -119,7 +116,7 @@ class Suite:
         return [Step(source, query, table, is_query=True) for query, source in turns]
 
 
-def in_turns(items: Iterable[T], sources: Sequence[str]) -> Iterator[tuple[T, str]]:
+def in_turns[T](items: Iterable[T], sources: Sequence[str]) -> Iterator[tuple[T, str]]:
     """Pairs each item with all sources, which take turns to be the first."""
     for number, item in enumerate(items):
         for turn in range(len(sources)):

@@ -4,7 +4,7 @@ import errno
 import io
 import shutil
 from collections.abc import Iterator
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from urllib.parse import quote, unquote_plus
 
@@ -183,6 +183,6 @@ class Bucket(Claim):
 
 
 def _describe(size: str, modified: datetime, etag: str) -> Info:
-    mtime = modified.replace(tzinfo=timezone.utc).timestamp()
+    mtime = modified.replace(tzinfo=UTC).timestamp()
     # `ukey` hashes this, and only the ETag shows a change within a second.
     return {"size": int(size), "type": "file", "mtime": mtime, "etag": etag.strip('"')}

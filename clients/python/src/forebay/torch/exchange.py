@@ -8,7 +8,7 @@ import logging
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
@@ -17,8 +17,6 @@ from torch import distributed
 from .. import homes
 from ..claims import StrPath
 from .dealer import MAX_NODES, NO_NODE, Table
-
-T = TypeVar("T")
 
 # The homes that are kept for each file and zone.
 MAX_HOMES = 2
@@ -127,7 +125,7 @@ class Exchange:
             _log.warning("rank %d cannot look up the nodes of its files: %s", self.rank, error)
             return None
 
-    def _gather(self, value: T) -> list[T]:
+    def _gather[T](self, value: T) -> list[T]:
         values = [value] * distributed.get_world_size(self.group)
         distributed.all_gather_object(values, value, self.group)
         return values

@@ -3,7 +3,7 @@
 import os
 import zlib
 from collections.abc import Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 import numpy as np
 from torch import distributed
@@ -13,10 +13,8 @@ from ..claims import StrPath
 from .dealer import Dealer
 from .exchange import Exchange
 
-P = TypeVar("P", bound=StrPath)
 
-
-def deal_shards(
+def deal_shards[P: StrPath](
     paths: Sequence[P],
     *,
     epoch: int = 0,
