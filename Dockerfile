@@ -4,17 +4,17 @@
 # The stage `build` compiles every dependency once. It builds for the platform that it runs on: give
 # buildx a machine of each, for under emulation it takes hours. The end-to-end tests make the same image without a daemon,
 # from binaries that are built already (e2e/cluster/program-image.sh).
-# Before a release, update both digests: docker buildx imagetools inspect IMAGE:TAG
-FROM rust:1.95.0-bookworm@sha256:6258907abe69656e41cd992e0b705cdcfabcbbe3db374f92ed2d47121282d4a1 AS tools
+# Before a release, pin each base image to its current digest: docker buildx imagetools inspect IMAGE:TAG
+FROM rust:1.100.1-bookworm AS tools
 # That of the base image: rust-toolchain.toml asks for rustfmt and clippy besides.
-ENV RUSTUP_TOOLCHAIN=1.95.0
+ENV RUSTUP_TOOLCHAIN=1.100.1
 WORKDIR /src
 COPY scripts/install-deps scripts/
 RUN scripts/install-deps
 
 # For other images to copy (docs/clients/hadoop.md).
-FROM tools AS jar
-RUN scripts/install-deps hadoop
+FROM maven:3.10-eclipse-temurin-25 AS jar
+WORKDIR /src
 COPY clients/hadoop clients/hadoop
 RUN --mount=type=cache,target=/root/.m2 mvn --quiet --batch-mode --file clients/hadoop -Dforebay.build=/out package
 

@@ -130,7 +130,7 @@ impl Driver {
             }
         }
         let volume = id.clone();
-        let who = pod.as_ref().map(Pod::to_string).unwrap_or_default();
+        let who = pod.as_ref().map_or_default(Pod::to_string);
         let entry = Entry::new(who, "mount volume", id);
         let done = self.alone(id, Kubelet, "publish", async move |driver: Driver| {
             let volumes = driver.host.volumes().await?;

@@ -43,6 +43,7 @@ pub(crate) trait Handler: Send + Sync + 'static {
 
 /// From a certificate and its key in PEM.
 pub(crate) fn acceptor(certificate: &str, key: &str) -> Result<TlsAcceptor> {
+    #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
     let config = || -> std::result::Result<_, Box<dyn std::error::Error>> {
         let chain = vec![CertificateDer::from_pem_slice(certificate.as_bytes())?];
         Ok(

@@ -94,6 +94,7 @@ fn failed(why: &str) -> ExitCode {
 
 async fn run(flags: Flags) -> Result<bool, String> {
     // Fails only if the same provider was installed already.
+    #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|e| e.to_string())?;
     let mut terminate = signal(SignalKind::terminate()).map_err(|e| e.to_string())?;

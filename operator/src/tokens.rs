@@ -100,9 +100,7 @@ impl TokenCache {
             .expiration_seconds
             .map_or(LIFETIME, SignedDuration::from_secs);
         Ok(Token {
-            credentials: Credentials::of_token(
-                issued.status.map(|status| status.token).unwrap_or_default(),
-            ),
+            credentials: Credentials::of_token(issued.status.map_or_default(|status| status.token)),
             renew_at: clock::now() + lifetime / RENEWAL_DIVISOR,
         })
     }

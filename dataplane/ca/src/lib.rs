@@ -45,7 +45,7 @@ pub struct Holder {
 impl Authority {
     /// A new one.
     pub fn generate() -> Result<Authority, Error> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
         let certificate = authority().self_signed(&key)?.pem();
         Ok(Authority { certificate, key })
     }
@@ -102,7 +102,7 @@ impl Authority {
 
     /// Certificate and private key for a holder in the same process, in PEM.
     pub fn equip(&self, holder: &Holder, lifetime: Duration) -> Result<[String; 2], Error> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
         let certificate = self.issue(holder, key.public_key_raw(), lifetime)?;
         Ok([certificate, key.serialize_pem()])
     }

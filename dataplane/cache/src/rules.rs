@@ -126,9 +126,7 @@ impl Description {
         let (default, known) = (CacheSettings::default(), rules.mounts.get(&mount));
         let settings = known.map_or(&default, |it| it);
         // Without the key, it cannot be told which rule matches first.
-        self.treatment = key
-            .map(|key| settings.treatment(key, size))
-            .unwrap_or_default();
+        self.treatment = key.map_or_default(|key| settings.treatment(key, size));
         self.is_in_memory = known.map_or(self.is_in_memory, |it| it.media == Media::MEMORY);
         self.rank = Rank::Optional;
         if settings.is_isolated {

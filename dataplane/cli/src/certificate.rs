@@ -53,7 +53,7 @@ pub(crate) fn dialer(
         });
     };
     let identity = Arc::new(Identity::default());
-    let advertised = advertised.map(ToString::to_string).unwrap_or_default();
+    let advertised = advertised.map_or_default(ToString::to_string);
     let host = advertised.rsplit_once(':').map_or("", |(host, _)| host);
     let host = host.trim_matches(['[', ']']);
     let keeping = keep(tls, host.to_owned(), identity.clone());

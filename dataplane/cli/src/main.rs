@@ -156,6 +156,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
 
 fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
     // Needed by every client; fails only if it is already installed.
+    #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
     rustls::crypto::ring::default_provider()
         .install_default()
         .ok();

@@ -55,7 +55,7 @@ pub(crate) fn time(ns: i64) -> String {
     Timestamp::from_nanosecond(i128::from(ns)).map_or_else(
         |_| "-".to_owned(),
         |t| {
-            t.to_zoned(TimeZone::system())
+            t.to_zoned_datetime(TimeZone::system())
                 .strftime("%Y-%m-%d %H:%M:%S")
                 .to_string()
         },

@@ -199,7 +199,7 @@ impl InlineCalls {
         let take = |seats: usize| seats.checked_sub(1);
         let seats = &self.seats[usize::from(tokio::task::try_id().is_none())];
         seats
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, take)
+            .try_update(Ordering::AcqRel, Ordering::Acquire, take)
             .ok()?;
         Some(Seat {
             of: self,

@@ -448,7 +448,7 @@ pub(crate) fn first_batch(conf: &Conf, hard: &HardState, cut: Cut) -> Batch {
 }
 
 fn conf_bytes(conf: &Conf) -> Vec<u8> {
-    postcard::to_allocvec(conf).expect("a configuration has no unserializable part")
+    postcard::to_vec(conf).expect("a configuration has no unserializable part")
 }
 
 fn decode<T: Wire>(what: &str, bytes: Option<Vec<u8>>) -> Result<Option<T>, Fatal> {

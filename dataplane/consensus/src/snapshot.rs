@@ -30,7 +30,7 @@ pub(crate) struct Manifest {
 impl Manifest {
     /// Its bytes.
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        postcard::to_allocvec(self).expect("a manifest has no unserializable part")
+        postcard::to_vec(self).expect("a manifest has no unserializable part")
     }
 
     /// Reads it back, and refuses names that are no plain file names.

@@ -18,7 +18,7 @@ use forebay_types::{
     Access, AccessPolicy, Details, Fingerprint, Ino, Level, MountId, MountSpec, Name, Op,
     RequestId, ScratchContent, SetAttr, SigningKey, object::Packed,
 };
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize};
 
 /// An entry of the journal: commands that take effect together. More than one only if all are small
 /// ([`Command::is_small`]). Encoded with postcard, without the index.
@@ -42,16 +42,9 @@ pub struct Proposal {
 
 impl Proposal {
     /// The proposals in an entry of the journal.
-    pub fn decode_all(entry: &[u8]) -> postcard::Result<Vec<Proposal>> {
-        decode_whole(entry)
-    }
-}
-
-/// Bytes that are left over belong to another format.
-pub(crate) fn decode_whole<T: DeserializeOwned>(bytes: &[u8]) -> postcard::Result<T> {
-    match postcard::take_from_bytes(bytes)? {
-        (value, []) => Ok(value),
-        _ => Err(postcard::Error::DeserializeBadEncoding),
+    pub fn decode_all(entry: &[u8]) -> Result<Vec<Proposal>, impl std::error::Error + use<>> {
+        // Bytes that are left over belong to another format.
+        postcard::from_bytes_exact(entry)
     }
 }
 

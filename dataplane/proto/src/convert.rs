@@ -264,7 +264,7 @@ pub fn mount_to_wire(id: MountId, spec: &types::MountSpec) -> v1::Mount {
         options: spec.options.clone(),
         sync: spec.sync.to_string(),
         credentials: Bytes::new(),
-        credentials_id: credentials.map(|id| id.0).unwrap_or_default(),
+        credentials_id: credentials.map_or_default(|id| id.0),
     }
 }
 

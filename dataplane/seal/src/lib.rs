@@ -80,7 +80,7 @@ impl SealKey {
 
     /// Seals credentials for a mount.
     pub fn seal(&self, mount: &MountSpec, credentials: &Credentials) -> Result<Sealed, SealError> {
-        let mut text = postcard::to_allocvec(credentials).map_err(|e| SealError(e.to_string()))?;
+        let mut text = postcard::to_vec(credentials).map_err(|e| SealError(e.to_string()))?;
         let length = NONCE_LEN + text.len() + AES_256_GCM.tag_len();
         let too_large = || {
             let (path, most) = (&mount.path, Sealed::MAX_BYTES);
@@ -125,7 +125,7 @@ impl SealKey {
 /// Everything that decides where credentials are sent. The first byte is a version, and starts no path.
 fn binding(mount: &MountSpec) -> Vec<u8> {
     let service: Vec<_> = service_options(mount).collect();
-    postcard::to_allocvec(&(1_u8, &mount.path, &mount.uri, service)).expect("texts can be encoded")
+    postcard::to_vec(&(1_u8, &mount.path, &mount.uri, service)).expect("texts can be encoded")
 }
 
 fn cipher(key: &[u8; KEY_LEN]) -> LessSafeKey {

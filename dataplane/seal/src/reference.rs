@@ -41,5 +41,5 @@ fn message(file: &FileRef) -> Vec<u8> {
         live: _,
     } = file;
     let fields = (id, mount, key, fingerprint, is_isolated);
-    postcard::to_allocvec(&fields).expect("numbers and texts can be encoded")
+    postcard::to_vec(&fields).expect("numbers and texts can be encoded")
 }

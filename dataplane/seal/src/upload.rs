@@ -34,7 +34,7 @@ impl UploadSigner {
 }
 
 fn message(path: &[u8], id: &str) -> Vec<u8> {
-    postcard::to_allocvec(&(path, id)).expect("texts can be encoded")
+    postcard::to_vec(&(path, id)).expect("texts can be encoded")
 }
 
 #[cfg(test)]

@@ -74,7 +74,7 @@ fn load_from<T: DeserializeOwned>(
         }
         if variables.len() == before {
             // Only the first error is reported; the next run reports the next one.
-            return Err(ConfigError(describe(error, file, &variables)));
+            return Err(ConfigError(describe(&error, file, &variables)));
         }
     }
 }
@@ -83,7 +83,7 @@ fn layers(file: Option<Dict>, variables: &BTreeMap<String, String>) -> Figment {
     let file = file.map(|values| Layer { name: FILE, values });
     let variables = variables.iter().map(|(name, text)| {
         let value = text.parse::<Value>().unwrap_or_else(|never| match never {});
-        let values = figment::util::nest(&key_of(name), value).into_dict();
+        let values = figment::util::nest(key_of(name), value).into_dict();
         Layer {
             name: ENVIRONMENT,
             values: values.unwrap_or_default(),
@@ -172,13 +172,14 @@ impl Provider for Layer {
 
 /// One line: where, which key, what is wrong, how to fix it.
 fn describe(
-    error: figment::Error,
+    error: &figment::Error,
     file: Option<&Path>,
     variables: &BTreeMap<String, String>,
 ) -> String {
-    let mut path = error.path;
-    let origin = error.metadata.map(|metadata| metadata.name);
-    let (what, remedy) = match error.kind {
+    let mut path = error.path.clone();
+    let mut origins = error.origins().iter();
+    let is_of_environment = origins.any(|origin| origin.metadata.name == ENVIRONMENT);
+    let (what, remedy) = match error.kind.clone() {
         Kind::UnknownField(field, known) => {
             if path.last() != Some(&field) {
                 path.push(field);
@@ -216,8 +217,8 @@ fn describe(
         Kind::DuplicateField(field) => (format!("'{field}' is given twice"), ": keep one".into()),
         other => (other.to_string(), String::new()),
     };
-    let mut text = match (origin.as_deref(), file) {
-        (Some(ENVIRONMENT), _) => match variable_of(&path, variables) {
+    let mut text = match (is_of_environment, file) {
+        (true, _) => match variable_of(&path, variables) {
             Some(variable) => format!("environment variable {variable}: "),
             None => "environment: ".to_owned(),
         },

@@ -72,13 +72,13 @@ impl RetryPolicy {
         if self.tokens.load(Relaxed) < self.max_tokens {
             let _ = self
                 .tokens
-                .fetch_update(Relaxed, Relaxed, |t| (t < self.max_tokens).then_some(t + 1));
+                .try_update(Relaxed, Relaxed, |t| (t < self.max_tokens).then_some(t + 1));
         }
     }
 
     fn spend(&self) -> bool {
         self.tokens
-            .fetch_update(Relaxed, Relaxed, |t| t.checked_sub(COST))
+            .try_update(Relaxed, Relaxed, |t| t.checked_sub(COST))
             .is_ok()
     }
 

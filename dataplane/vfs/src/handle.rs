@@ -131,7 +131,7 @@ impl ReadHandle {
         let extend = |end: u64| (read.start < end + PIECE_SIZE).then_some(end.max(read.end));
         let before = self
             .scanned
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, extend);
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, extend);
         before.is_ok_and(|before| (before..read.end).contains(&(self.file.size() / 2)))
     }
 

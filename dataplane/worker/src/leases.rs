@@ -52,8 +52,8 @@ impl LeasedFile {
             file_ref: Arc::new(file_ref),
             owner,
             signature: Signature::default(),
-            fill: fill.map(OnceLock::from).unwrap_or_default(),
-            prefetch: prefetch.map(Some).map(OnceLock::from).unwrap_or_default(),
+            fill: fill.map_or_default(OnceLock::from),
+            prefetch: prefetch.map(Some).map_or_default(OnceLock::from),
         }
     }
 

@@ -9,7 +9,7 @@ use forebay_testkit::{
     http::{get, metric},
     process::{Forebay, Playground, forebay},
 };
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use serde_json::{Value, json};
 use std::{fs, path::Path, process::Command};
 

@@ -6,7 +6,7 @@ use forebay_testkit::{
     process::Forebay,
     s3::{Content, Effect, Fault, Op},
 };
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use rustix::{
     mount::{UnmountFlags, unmount},
     process::{Pid, Signal, kill_process},

@@ -2,7 +2,7 @@
 
 use crate::world::{World, assert_same, eventually, read_range};
 use forebay_testkit::{process::Forebay, s3::Content};
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs::{self, File, OpenOptions},

@@ -32,13 +32,13 @@ pub(crate) async fn relay(
     own: Option<IpAddr>,
 ) -> Infallible {
     let Some(own) = own else {
-        return pending().await;
+        match pending::<Infallible>().await {}
     };
     let listener = match forebay_service::listen::tcp(&listen.to_string()).await {
         Ok(listener) => listener,
         Err(error) => {
             tracing::warn!(%error, %listen, "cannot pass connections to the console on");
-            return pending().await;
+            match pending::<Infallible>().await {}
         }
     };
     let (slices, mut connections) = (Api::namespaced(client.clone(), namespace), JoinSet::new());

@@ -343,7 +343,7 @@ impl ClusterController {
 
     async fn write_status(&self, cluster: &CacheCluster, plan: &mut Plan) -> Result<()> {
         let before = cluster.status.as_ref();
-        let conditions = before.map(|s| s.conditions.as_slice()).unwrap_or_default();
+        let conditions = before.map_or_default(|s| s.conditions.as_slice());
         let generation = cluster.metadata.generation;
         let findings = condition::with_progress(&plan.findings, plan.is_rolling);
         plan.status.conditions = condition::merge(conditions, &findings, generation, clock::now());

@@ -241,7 +241,7 @@ impl DatasetController {
 
     async fn write_status(&self, dataset: &Dataset, plan: &Plan) -> Result<()> {
         let before = dataset.status.as_ref();
-        let conditions = before.map(|s| s.conditions.as_slice()).unwrap_or_default();
+        let conditions = before.map_or_default(|s| s.conditions.as_slice());
         let generation = dataset.metadata.generation;
         let findings = condition::with_progress(&plan.findings, false);
         let status = DatasetStatus {

@@ -129,7 +129,7 @@ impl WarmupController {
         let named = &policy.spec.dataset_ref.name;
         let named = Key::new(policy.namespace().unwrap_or_default(), named);
         let unreadable = self.informers.unreadable.get::<Dataset>(&named);
-        let caches = view.as_ref().map(|view| view.caches()).unwrap_or_default();
+        let caches = view.as_ref().map_or_default(|view| view.caches());
         let pods = self.informers.waiting_for(&Key::of(policy));
         warmup::plan(&Observed {
             newest_pod: pods
@@ -212,7 +212,7 @@ impl WarmupController {
 
     async fn write_status(&self, policy: &WarmupPolicy, plan: &Plan) -> Result<()> {
         let before = policy.status.as_ref();
-        let conditions = before.map(|s| s.conditions.as_slice()).unwrap_or_default();
+        let conditions = before.map_or_default(|s| s.conditions.as_slice());
         let generation = policy.metadata.generation;
         let mut status = plan.status.clone();
         status.waiting_pods = Some(self.informers.waiting_for(&Key::of(policy)).len() as u32)

@@ -414,7 +414,7 @@ impl Informers {
                 .nodes
                 .get(&Ref::new(pod.node()?))
                 .filter(|node| is_leaving(node))?;
-            Some((node.name_any(), pod.worker_address()?)).filter(|_| pod.component() == WORKER)
+            (pod.component() == WORKER).then_some((node.name_any(), pod.worker_address()?))
         };
         self.pods_of(cluster)
             .into_iter()

@@ -3,7 +3,8 @@
 use crate::plan::reason::Reason;
 use cronexpr::Crontab;
 use forebay_crds::Schedule;
-use k8s_openapi::jiff::{SignedDuration, Timestamp, tz::TimeZone};
+use jiff::tz::TimeZone;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 /// Periods in which to search for the latest time, the shortest first, so that few times are
 /// enumerated.
@@ -47,8 +48,10 @@ impl Times {
 
     /// The first time after `then`.
     pub fn next(&self, then: Timestamp) -> Option<Timestamp> {
+        // Kubernetes' types have an earlier version of jiff.
+        let then = jiff::Timestamp::from_second(then.as_second()).ok()?;
         let next = self.crontab.find_next(cronexpr::MakeTimestamp(then)).ok()?;
-        Some(next.timestamp())
+        Timestamp::from_second(next.timestamp().as_second()).ok()
     }
 
     /// The last time that is not after `now`.

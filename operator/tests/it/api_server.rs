@@ -65,6 +65,7 @@ impl ApiServer {
     }
 
     async fn empty(program: &str, flags: &[&str]) -> ApiServer {
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         let dir = tempfile::tempdir().unwrap();
         let path = |name: &str| -> PathBuf { dir.path().join(name) };

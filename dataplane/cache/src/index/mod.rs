@@ -66,7 +66,9 @@ pub struct ScrubMark {
 }
 
 fn encode(row: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(row, Vec::with_capacity(32)).expect("plain values serialise")
+    let mut encoded = Vec::with_capacity(32);
+    postcard::to_extend(row, &mut encoded).expect("plain values serialise");
+    encoded
 }
 
 pub(crate) struct Index {

@@ -333,10 +333,7 @@ impl Tier {
         }
         let most = (self.quota.load(Relaxed) / 4 * 3).saturating_add(replaces);
         let add = |total: u64| total.checked_add(bytes).filter(|total| *total <= most);
-        let is_counted = self
-            .scratch_bytes
-            .fetch_update(AcqRel, Acquire, add)
-            .is_ok();
+        let is_counted = self.scratch_bytes.try_update(AcqRel, Acquire, add).is_ok();
         if self.watermarks.is_high(self.usage()) {
             self.signal.raise();
         }
@@ -346,7 +343,7 @@ impl Tier {
     /// The size of a sparse file on its disk may have changed since it was counted.
     pub(crate) fn uncount_scratch(&self, bytes: u64) {
         let subtract = |total: u64| Some(total.saturating_sub(bytes));
-        let _ = self.scratch_bytes.fetch_update(AcqRel, Acquire, subtract);
+        let _ = self.scratch_bytes.try_update(AcqRel, Acquire, subtract);
     }
 
     pub(crate) fn scratch_bytes(&self) -> u64 {
@@ -375,7 +372,7 @@ impl Tier {
         let limit = self.limit.load(Relaxed);
         let granted = self
             .reserved
-            .fetch_update(AcqRel, Acquire, |reserved| {
+            .try_update(AcqRel, Acquire, |reserved| {
                 // A page counts as used before its reservation is released, so reading in the other
                 // order could miss it.
                 let after = reserved.checked_add(bytes)?;

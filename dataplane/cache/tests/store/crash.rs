@@ -213,7 +213,7 @@ fn rows_and_bytes_that_do_not_belong_together_cost_pages_only() {
         for page in check(&store, &file) {
             left.insert((file.id().ino.0, page));
         }
-        assert!(page_count(file.size()) == 2);
+        assert_eq!(page_count(file.size()), 2);
     }
     assert_eq!(left, BTreeSet::from([(6, 1)]));
     assert_eq!(store.counters().corrupt_pages, 6);

@@ -38,7 +38,7 @@ impl Budget {
         let one = |left: u64| left.checked_sub(1);
         let taken = self
             .left
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one);
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, one);
         taken.is_ok()
     }
 

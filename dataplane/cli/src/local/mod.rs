@@ -141,7 +141,7 @@ async fn serve(
     let mut endpoint = String::new();
     if let Some(gateway) = &gateway {
         endpoint = format!("http://{}", gateway.address());
-        let key = gateway.key().map(KeyFile::variables).unwrap_or_default();
+        let key = gateway.key().map_or_default(KeyFile::variables);
         // If the reader is gone, it keeps running.
         let _ = writeln!(io::stdout(), "{key}AWS_ENDPOINT_URL_S3={endpoint}");
     }

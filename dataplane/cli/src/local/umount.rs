@@ -129,7 +129,7 @@ impl Server {
             let cache = Cache::at(socket.parent()?.parent()?)?;
             // A `forebay fuse` may use the same master.
             let is_its_mount = cache.mount_point().is_none_or(|own| own == point);
-            return Some(Server::of(Some(cache).filter(|_| is_its_mount)?, Some(socket)).await);
+            return Some(Server::of(is_its_mount.then_some(cache)?, Some(socket)).await);
         }
         Some(Server::of(recorded?, None).await)
     }

@@ -287,7 +287,7 @@ impl Process {
                     request: request.filter(|_| !world.mutated(Mutation::ForgetSessions)),
                     command,
                 };
-                let proposal = postcard::to_allocvec(&proposal).expect("a command has bytes");
+                let proposal = postcard::to_vec(&proposal).expect("a command has bytes");
                 self.post(Event::Propose(ticket, proposal), world);
                 Ok(())
             }

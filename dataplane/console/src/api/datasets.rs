@@ -188,12 +188,8 @@ fn mount_row(mount: &Mount, usage: &MountUsage) -> MountRow {
     let facts = [
         (
             "Sync",
-            Some(format!(
-                "{}; last listing {}",
-                mount.sync,
-                ago(usage.last_sync_ns)
-            ))
-            .filter(|_| usage.frozen.is_none() && option(option::COMMIT).is_none()),
+            (usage.frozen.is_none() && option(option::COMMIT).is_none())
+                .then(|| format!("{}; last listing {}", mount.sync, ago(usage.last_sync_ns))),
         ),
         ("Commit", option(option::COMMIT)),
         ("List", usage.frozen.as_ref().map(ToString::to_string)),

@@ -130,8 +130,7 @@ pub(crate) fn files(rows: &[FileRow]) -> Table {
             of_file(ago(row.mtime_ns)),
             row.cached_bytes
                 .filter(|_| !row.is_directory)
-                .map(|bytes| meter(bytes, row.size))
-                .unwrap_or_default(),
+                .map_or_default(|bytes| meter(bytes, row.size)),
         ]
     });
     table

@@ -148,7 +148,7 @@ impl<B: Backing> Fs<B> {
         };
         let session = LockSession::new(self.namespace().master().clone(), settings.session);
         let (log, left) = with.log.unzip();
-        let granted = log.as_ref().map(DraftLog::locks).unwrap_or_default();
+        let granted = log.as_ref().map_or_default(DraftLog::locks);
         let drafts = OpenDrafts::new(
             (self.vfs.clone(), Some(session.clone()), settings.session),
             (Nodes::open(with.nodes)?, log),

@@ -48,7 +48,7 @@ impl LastUsage {
                 *self.0.lock() = Some((Instant::now(), usage));
                 usage
             }
-            _ => known.map(|(_, usage)| usage).unwrap_or_default(),
+            _ => known.map_or_default(|(_, usage)| usage),
         }
     }
 }

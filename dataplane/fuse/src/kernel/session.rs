@@ -98,7 +98,7 @@ impl Session {
     fn add_thread(self: &Arc<Self>) {
         if self.threads.load(Relaxed) < self.max_threads
             && let Ok(spare) = SPARE_THREADS.try_acquire()
-            && let Ok(number) = self.threads.fetch_update(Relaxed, Relaxed, |count| {
+            && let Ok(number) = self.threads.try_update(Relaxed, Relaxed, |count| {
                 (count < self.max_threads).then_some(count + 1)
             })
         {

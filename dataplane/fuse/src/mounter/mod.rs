@@ -122,7 +122,7 @@ impl Mounter {
             return spawn_blocking(move || action.perform()).await?;
         };
         // Without a thread, of which a hanging mounter could take all.
-        let request = postcard::to_allocvec(&action).map_err(io::Error::other)?;
+        let request = postcard::to_vec(&action).map_err(io::Error::other)?;
         let mut response = vec![0; MAX_MESSAGE];
         let call = async {
             // The mounter may have closed it, so it is only for what can be repeated.
@@ -158,7 +158,7 @@ impl Mounter {
         let Mounter::At(socket, _) = self else {
             return action.perform();
         };
-        let request = postcard::to_allocvec(action).map_err(io::Error::other)?;
+        let request = postcard::to_vec(action).map_err(io::Error::other)?;
         let mut response = vec![0; MAX_MESSAGE];
         let packet = seqpacket::call(socket, &request, &mut response, TIMEOUT);
         outcome(packet, &response)

@@ -48,7 +48,7 @@ async fn respond(socket: &Socket, staging: &Path) -> io::Result<bool> {
         Ok((outcome, device)) => (Ok(outcome), device),
         Err(error) => (Err(error.to_string()), None),
     };
-    let response = postcard::to_allocvec(&outcome).map_err(io::Error::other)?;
+    let response = postcard::to_vec(&outcome).map_err(io::Error::other)?;
     socket
         .send(&response, device.as_ref().map(AsFd::as_fd))
         .await
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     fn request(at: &str) -> Vec<u8> {
-        postcard::to_allocvec(&Action::Mount {
+        postcard::to_vec(&Action::Mount {
             at: at.into(),
             writable: true,
             selinux_context: None,

@@ -45,9 +45,7 @@ pub(super) fn complete(mut response: Response<Body>, operation: &str) -> Respons
         .headers()
         .get(CONTENT_RANGE)
         .and_then(|range| range.to_str().ok()?.strip_prefix("bytes */"));
-    let size = size
-        .map(|size| format!("<ActualObjectSize>{size}</ActualObjectSize>"))
-        .unwrap_or_default();
+    let size = size.map_or_default(|size| format!("<ActualObjectSize>{size}</ActualObjectSize>"));
     let id = RandomState::new().hash_one(0);
     let document = document.replace(
         "</Error>",

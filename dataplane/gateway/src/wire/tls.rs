@@ -5,7 +5,7 @@ use forebay_types::{Code, input};
 use parking_lot::Mutex;
 use rustls::{
     ServerConfig,
-    crypto::ring::default_provider,
+    crypto::ring,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
 };
 use std::{
@@ -48,7 +48,8 @@ fn read(dir: &Path) -> Result<TlsAcceptor> {
         let chain =
             CertificateDer::pem_slice_iter(&chain).collect::<std::result::Result<_, _>>()?;
         let key = PrivateKeyDer::from_pem_slice(&input::read(dir.join("tls.key"))?)?;
-        let builder = ServerConfig::builder_with_provider(Arc::new(default_provider()));
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
+        let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
         let builder = builder
             .with_safe_default_protocol_versions()?
             .with_no_client_auth();

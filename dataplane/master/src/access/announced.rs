@@ -51,8 +51,6 @@ impl Announced {
     pub(crate) fn hosts(&self, volume: &str) -> Vec<Host> {
         let pods = self.pods.read();
         let volume = pods.as_ref().and_then(|pods| pods.volumes.get(volume));
-        volume
-            .map(|volume| volume.hosts.clone())
-            .unwrap_or_default()
+        volume.map_or_default(|volume| volume.hosts.clone())
     }
 }

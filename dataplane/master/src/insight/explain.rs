@@ -83,8 +83,7 @@ pub(crate) async fn explain(term: &LeaderTerm, path: &[u8]) -> Result<Explanatio
             .unwrap_or(0),
         rule: settings
             .rule(&file.key, file.size())
-            .map(ToString::to_string)
-            .unwrap_or_default(),
+            .map_or_default(ToString::to_string),
         places,
         advice,
         size: file.size(),
@@ -105,9 +104,7 @@ async fn explain_directory(term: &LeaderTerm, dir: Ino) -> Result<Explanation> {
         .ok_or_else(|| unknown(dir))?;
     let mount = state.mount.and_then(|mount| namespace.meta().mount(mount));
     Ok(Explanation {
-        uri: mount
-            .map(|mount| mount.spec.uri.clone())
-            .unwrap_or_default(),
+        uri: mount.map_or_default(|mount| mount.spec.uri.clone()),
         compared_ns: state.synced_ns.unwrap_or(0),
         advice: directory_advice(namespace.sync().requests_of_listing(dir).await?),
         strict: namespace.sync().explain_strictness(dir)?,

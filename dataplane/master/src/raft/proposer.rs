@@ -90,7 +90,7 @@ impl Proposer {
             .iter()
             .try_for_each(|proposal| self.disk.admit(&meta, &proposal.command))?;
         drop(meta);
-        let bytes = postcard::to_allocvec(&proposals)
+        let bytes = postcard::to_vec(&proposals)
             .map_err(|e| Error::new(Code::Internal, format!("cannot encode a command: {e}")))?;
         let outcomes = self.raft.propose(bytes.into()).await.map_err(refused)?;
         self.notify(&proposals, &outcomes).await;

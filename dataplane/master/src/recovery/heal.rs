@@ -127,7 +127,7 @@ impl Healer<'_> {
         let Fetched { backup, refusal } = store.fetch_newest(to).await?;
         match (backup, refusal) {
             (Some((dir, manifest)), refusal) => {
-                let newer = refusal.map(|why| format!(" ({why})")).unwrap_or_default();
+                let newer = refusal.map_or_default(|why| format!(" ({why})"));
                 Ok(Some((
                     format!("the backup {}/{dir}{newer}", spec.uri.trim_end_matches('/')),
                     manifest,

@@ -82,7 +82,7 @@ pub(super) async fn later(namespace: &Namespace, what: Request) -> Result<Respon
             Ok(Response::Resolve(Box::new(v1::ResolveResponse {
                 attr: Some(attr.into()),
                 parent: parent.0,
-                name: name.map(Name::into_bytes).unwrap_or_default(),
+                name: name.map_or_default(Name::into_bytes),
             })))
         }
         _ => Err(Error::new(Code::Internal, "a read that never waits")),

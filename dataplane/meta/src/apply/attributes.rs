@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 fn options(txn: &Txn, row: &InodeRow) -> MountAccess {
     let mount = row.mount().and_then(|mount| txn.state.mounts.get(mount));
-    mount.map(|mount| mount.spec.access()).unwrap_or_default()
+    mount.map_or_default(|mount| mount.spec.access())
 }
 
 /// The permissions and the owner that `stat` shows.

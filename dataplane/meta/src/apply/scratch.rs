@@ -32,7 +32,7 @@ pub(super) fn admit(
     row: &InodeRow,
     replaces: Option<&Fingerprint>,
 ) -> Result<(), Fault> {
-    let content = row.as_file().map(File::fingerprint).unwrap_or_default();
+    let content = row.as_file().map_or_default(File::fingerprint);
     let mount = ScratchContent::of(&content).map(|content| content.mount);
     if content != Fingerprint::default() && mount != row.mount() {
         let reason = format!("no worker holds the content of '{name}' for this scratch mount");

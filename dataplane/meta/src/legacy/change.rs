@@ -2,7 +2,7 @@
 
 use super::mount::Spec;
 use crate::{
-    command::{Command, Problem, Proposal, UfsEntry, decode_whole},
+    command::{Command, Problem, Proposal, UfsEntry},
     table::{
         schema,
         warmup::{WarmupEnd, WarmupSpec},
@@ -40,7 +40,7 @@ pub enum Change {
 /// An entry of a legacy journal in today's encoding; `None` if it is no such entry, which is also true of
 /// every result of this function.
 pub fn translate(entry: &[u8]) -> Option<Vec<u8>> {
-    let changes: Vec<(i64, Option<RequestId>, Change)> = decode_whole(entry).ok()?;
+    let changes: Vec<(i64, Option<RequestId>, Change)> = postcard::from_bytes_exact(entry).ok()?;
     let proposals = changes
         .into_iter()
         .map(|(now_ns, request, change)| Proposal {

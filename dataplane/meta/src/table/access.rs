@@ -127,10 +127,10 @@ mod tests {
     #[test]
     fn rows_of_earlier_versions_keep_their_encoding() {
         for set in [None, Some(access(0o600, 7))] {
-            let bytes = postcard::to_allocvec(&set).unwrap();
+            let bytes = postcard::to_vec(&set).unwrap();
             let access = InodeAccess { set, stored: None };
             assert_eq!(postcard::from_bytes(&bytes), Ok(access));
-            assert_eq!(postcard::to_allocvec(&access).unwrap(), bytes);
+            assert_eq!(postcard::to_vec(&access).unwrap(), bytes);
         }
     }
 

@@ -72,7 +72,7 @@ mod tests {
         ] {
             let etag = Etag::from(text.as_str());
             assert_eq!(etag.to_string(), text);
-            assert_eq!(postcard::to_allocvec(&etag).unwrap().len(), size, "{text}");
+            assert_eq!(postcard::to_vec(&etag).unwrap().len(), size, "{text}");
         }
     }
 }

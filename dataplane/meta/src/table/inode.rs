@@ -363,7 +363,7 @@ pub(crate) fn get(reader: &dyn Read, ino: Ino) -> Result<Option<InodeRow>> {
 }
 
 pub(crate) fn decode(bytes: &[u8]) -> Result<InodeRow> {
-    let damaged = |error| Error::Damaged(format!("inode: {error}"));
+    let damaged = |error| Error::Damaged(format!("inode: {error:?}"));
     let (mut row, rest) = postcard::take_from_bytes::<InodeRow>(bytes).map_err(damaged)?;
     if !rest.is_empty() {
         let (extension, rest) = postcard::take_from_bytes(rest).map_err(damaged)?;

@@ -414,13 +414,14 @@ pub(crate) fn sequence_of(key: &[u8]) -> Result<u64> {
 
 pub(crate) fn encode<T: Serialize>(row: &T) -> Vec<u8> {
     // Enough for most rows.
-    let encoded = postcard::to_extend(row, Vec::with_capacity(96));
-    encoded.expect("rows hold nothing that postcard cannot write")
+    let mut encoded = Vec::with_capacity(96);
+    postcard::to_extend(row, &mut encoded).expect("rows hold nothing that postcard cannot write");
+    encoded
 }
 
 /// `what` names the row in errors.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8], what: &str) -> Result<T> {
-    postcard::from_bytes(bytes).map_err(|error| Error::Damaged(format!("{what}: {error}")))
+    postcard::from_bytes(bytes).map_err(|error| Error::Damaged(format!("{what}: {error:?}")))
 }
 
 fn tagged(tag: u8, number: u64, more: usize) -> Vec<u8> {

@@ -44,10 +44,10 @@ mod tests {
             1_700_000_000_123_456_789,
             i64::MAX,
         ] {
-            let bytes = postcard::to_allocvec(&Stamp(ns)).unwrap();
+            let bytes = postcard::to_vec(&Stamp(ns)).unwrap();
             assert_eq!(postcard::from_bytes::<Stamp>(&bytes).unwrap(), Stamp(ns));
         }
-        let whole = postcard::to_allocvec(&Stamp(1_700_000_000 * SECOND)).unwrap();
+        let whole = postcard::to_vec(&Stamp(1_700_000_000 * SECOND)).unwrap();
         assert_eq!(whole.len(), 6);
     }
 }

@@ -191,7 +191,7 @@ fn own_expiry() -> Vec<Proposal> {
 #[test]
 fn fuzz_journals() {
     forebay_fuzz::fuzz(
-        &[journal(), own_expiry()].map(|journal| postcard::to_allocvec(&journal).unwrap()),
+        &[journal(), own_expiry()].map(|journal| postcard::to_vec(&journal).unwrap()),
         |bytes| {
             let Ok(journal) = postcard::from_bytes::<Vec<Proposal>>(bytes) else {
                 return;

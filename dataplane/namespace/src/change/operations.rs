@@ -38,7 +38,7 @@ impl WriteThrough {
     pub(super) async fn change_store(&self, op: &Op, origin: &Origin) -> Result<Option<Change>> {
         self.check_published(op)?;
         self.check_renamed(op)?;
-        for (dir, _) in subject(op).map(|_| names(op)).unwrap_or_default() {
+        for (dir, _) in subject(op).map_or_default(|_| names(op)) {
             self.require_in_tree(dir)?;
         }
         match op {

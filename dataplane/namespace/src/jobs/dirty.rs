@@ -46,7 +46,7 @@ pub fn other_rows(meta: &Meta, mount: MountId) -> Vec<DirtyFiles> {
         oldest_ns: row.since.ns,
         newest_ns: row.since.ns,
         failed: row.failure.is_some().into(),
-        error: row.failure.map(|it| it.reason).unwrap_or_default(),
+        error: row.failure.map_or_default(|it| it.reason),
         ..DirtyFiles::default()
     };
     rows.map(report).collect()

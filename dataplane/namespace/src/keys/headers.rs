@@ -44,8 +44,7 @@ impl KeyChanges {
             .namespace
             .meta()
             .details(ino)?
-            .map(|it| object::headers(&it.xattrs))
-            .unwrap_or_default())
+            .map_or_default(|it| object::headers(&it.xattrs)))
     }
 
     /// `Stale`: the path has another inode, or the store another version.

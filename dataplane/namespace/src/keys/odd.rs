@@ -148,7 +148,7 @@ impl KeyChanges {
             .await?
             .shown();
         Ok(KeyDescription {
-            headers: described.map(|(_, headers)| headers).unwrap_or_default(),
+            headers: described.map_or_default(|(_, headers)| headers),
             uploaded_ns: object.mtime_ns,
             is_provisional: false,
         })

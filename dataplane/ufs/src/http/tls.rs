@@ -18,6 +18,7 @@ use x509_parser::{prelude::FromDer as _, time::ASN1Time};
 
 /// Installs the cryptography of rustls for the process, unless it has one.
 pub(crate) fn install_provider() {
+    #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
     let _ = rustls::crypto::ring::default_provider().install_default();
 }
 
@@ -37,6 +38,7 @@ pub(crate) fn certificates(pem: &[u8], origin: &str) -> Result<Vec<CertificateDe
 /// The TLS settings of clients that trust `extra` certificates besides those of the system.
 pub(crate) fn config(extra: &[CertificateDer<'static>]) -> Result<Arc<ClientConfig>> {
     install_provider();
+    #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
     let builder = ClientConfig::builder();
     let verifier =
         Verifier::new_with_extra_roots(extra.to_vec(), builder.crypto_provider().clone());

@@ -42,7 +42,7 @@ impl ObjectStore {
         purpose: Purpose,
         condition: &'a Precondition,
     ) -> Option<&'a Precondition> {
-        Some(condition).filter(|_| !self.bucket.route().writes().compares(purpose, condition))
+        (!self.bucket.route().writes().compares(purpose, condition)).then_some(condition)
     }
 
     /// Compares the version of an object before it is changed, unless the store does that itself.

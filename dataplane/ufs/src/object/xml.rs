@@ -94,8 +94,6 @@ pub(crate) struct ErrorDocument {
 pub(crate) enum BadAnswer {
     #[error("it is no XML")]
     Xml(#[from] quick_xml::Error),
-    #[error("its text has a broken encoding")]
-    Encoding(#[from] quick_xml::encoding::EncodingError),
     #[error("it ends early")]
     Short,
     #[error("it is no listing")]
@@ -124,13 +122,13 @@ pub(crate) fn walk<Tag: Copy>(
     loop {
         match reader.read_event()? {
             Event::Start(start) => {
-                let tag = tag_of(start.local_name().into_inner());
+                let tag = tag_of(start.local_name().into_inner().as_bytes());
                 root.get_or_insert(tag);
                 path.push(tag);
                 text.clear();
             }
             Event::Empty(element) => {
-                let tag = tag_of(element.local_name().into_inner());
+                let tag = tag_of(element.local_name().into_inner().as_bytes());
                 root.get_or_insert(tag);
                 path.push(tag);
                 text.clear();
@@ -142,13 +140,13 @@ pub(crate) fn walk<Tag: Copy>(
                 text.clear();
                 path.pop();
             }
-            Event::Text(piece) => text.push_str(&piece.decode()?),
-            Event::CData(piece) => text.push_str(&piece.decode()?),
+            Event::Text(piece) => text.push_str(&piece),
+            Event::CData(piece) => text.push_str(&piece),
             Event::GeneralRef(reference) => match reference.resolve_char_ref()? {
                 Some(character) => text.push(character),
-                None => match quick_xml::escape::resolve_predefined_entity(&reference.decode()?) {
+                None => match quick_xml::escape::resolve_predefined_entity(&reference) {
                     Some(entity) => text.push_str(entity),
-                    None => return Err(BadAnswer::Value(reference.decode()?.into(), "entity")),
+                    None => return Err(BadAnswer::Value(reference.to_string(), "entity")),
                 },
             },
             Event::Eof if path.is_empty() => return Ok(root),

@@ -82,7 +82,7 @@ impl Draft {
         record: DraftRecord,
     ) -> Result<Draft> {
         if let Some(mut content) = context.recent.take(record.attr.ino) {
-            content.tracker.edits = record.stored.clone().map(Edits::of).unwrap_or_default();
+            content.tracker.edits = record.stored.clone().map_or_default(Edits::of);
             let progress = Progress::unchanged(Custody::Frozen);
             let mut state = State::new(context, record, content.file.clone(), progress);
             state.content = content;

@@ -407,7 +407,8 @@ impl Namespace {
     pub(crate) fn tagged(&self, ino: Ino) -> Option<(Attr, Tag)> {
         let (cache, trust) = (&self.view.cache, Trust::Leased(Instant::now()));
         let (attr, tag) = cache.listed(ino, trust)?.value;
-        Some((attr, tag?)).filter(|_| cache.file(ino, trust).is_none())
+        let tag = tag?;
+        cache.file(ino, trust).is_none().then_some((attr, tag))
     }
 
     /// Lets long listings use the disks of a worker on this node, as long as the connection lives.

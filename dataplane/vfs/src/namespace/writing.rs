@@ -86,7 +86,7 @@ impl Namespace {
     /// request has failed for a reason that may pass.
     pub async fn flush(&self, dir: Ino, name: Option<&Name>) -> Result<()> {
         let flush = v1::Flush {
-            name: name.cloned().map(Name::into_bytes).unwrap_or_default(),
+            name: name.cloned().map_or_default(Name::into_bytes),
             ..v1::Flush::default()
         };
         self.await_flush(dir, flush).await

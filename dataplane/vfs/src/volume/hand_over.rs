@@ -136,7 +136,7 @@ impl Volume {
             state.epoch = Some(held.session.epoch());
             if lock.is_of_node() {
                 let is_half_over = |it: &Lock| !it.is_of_node() && it.file.is_same(&lock.file);
-                state.covered = Some(lock.kind).filter(|_| !left.locks.iter().any(is_half_over));
+                state.covered = (!left.locks.iter().any(is_half_over)).then_some(lock.kind);
                 state.may_be_taken = true;
                 // Any process may have written.
                 state

@@ -171,11 +171,7 @@ impl Activity {
             facts: None,
             bytes_opened_whole: state.bytes_opened_whole.clone(),
             files: state.hot.opens().collect(),
-            predictions: state
-                .sample
-                .as_ref()
-                .map(Sample::predictions)
-                .unwrap_or_default(),
+            predictions: state.sample.as_ref().map_or_default(Sample::predictions),
         }
     }
 }

@@ -115,7 +115,7 @@ impl Change {
                 .try_for_each(|gap| copy(&base.content, target, gap))?;
         }
         apply(target, &self.patches, self.size)?;
-        self.sums(target, base.map(|it| it.sums).unwrap_or_default())
+        self.sums(target, base.map_or_default(|it| it.sums))
     }
 
     fn sums(&self, content: &File, mut sums: Sums) -> io::Result<Sums> {

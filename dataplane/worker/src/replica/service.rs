@@ -157,8 +157,7 @@ impl Mirror {
         };
         let (code, reason) = done
             .err()
-            .map(|error| (u32::from(error.code as u8), error.message))
-            .unwrap_or_default();
+            .map_or_default(|error| (u32::from(error.code as u8), error.message));
         MirrorResponse { call, code, reason }
     }
 

@@ -9,7 +9,7 @@ use super::{
 };
 use anyhow::{Context, ensure};
 use forebay_testkit::s3::{S3Child, Stats};
-use rand::{Rng, SeedableRng, rngs::SmallRng};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use std::{
     fs::{self, File},
     os::unix::fs::FileExt,

@@ -1,7 +1,7 @@
 //! The operations that are timed, on any directory. Each returns a rate: more is better.
 
 use anyhow::{Context, ensure};
-use rand::{Rng, SeedableRng, rngs::SmallRng};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use rustix::fs::OFlags;
 use std::{
     fs::{self, File, OpenOptions},

@@ -1,7 +1,7 @@
 //! What clients do: changes of names in one of two directories, and looks at them.
 
 use forebay_types::{FileKind, Name};
-use rand::{Rng, rngs::SmallRng};
+use rand::{RngExt, rngs::SmallRng};
 use std::fmt;
 
 /// A name; the few there are get used again and again.

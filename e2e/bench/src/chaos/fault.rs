@@ -1,7 +1,7 @@
 //! What is done to the masters, and in which order.
 
 use clap::ValueEnum;
-use rand::{Rng, rngs::SmallRng, seq::SliceRandom};
+use rand::{RngExt, rngs::SmallRng, seq::SliceRandom};
 use serde::Serialize;
 
 /// What is done to the masters in a round.

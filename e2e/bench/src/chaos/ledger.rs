@@ -5,7 +5,7 @@ use super::{
     directory::Directory,
 };
 use forebay_types::{Code, FileKind, Ino};
-use rand::{Rng, rngs::SmallRng};
+use rand::{RngExt, rngs::SmallRng};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,

@@ -15,7 +15,7 @@ use forebay_client::{Error, Master, Session};
 use forebay_rpc::Dialer;
 use forebay_types::{Address, Ino, Name, Op};
 use parking_lot::MutexGuard;
-use rand::{Rng, SeedableRng, rngs::SmallRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::IndexedRandom};
 use std::{
     path::Path,
     sync::Arc,

@@ -2,7 +2,7 @@
 
 use forebay_cache::policy::{Entry, Request, Role};
 use forebay_types::{ContentVersion, FileId, Ino, MountId};
-use rand::{Rng, SeedableRng, distr::weighted::WeightedIndex, rngs::StdRng, seq::SliceRandom};
+use rand::{RngExt, SeedableRng, distr::weighted::WeightedIndex, rngs::StdRng, seq::SliceRandom};
 use std::{collections::HashMap, ops::Range};
 
 const SIZE: u64 = 100_000;

@@ -5,7 +5,7 @@ use super::{
     place::{CLUSTERS, DATASETS, Dataset, MASTERS, NODES, Volume},
 };
 use clap::ValueEnum;
-use rand::{Rng, rngs::SmallRng, seq::SliceRandom};
+use rand::{RngExt, rngs::SmallRng, seq::SliceRandom};
 use serde::Serialize;
 use std::{fmt, time::Duration};
 

@@ -8,7 +8,7 @@ use super::{
     store::{COLD, DIRECTORIES},
     tally::Action,
 };
-use rand::{Rng, SeedableRng, rngs::SmallRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::IndexedRandom};
 use rustix::{
     fs::{Advice, fadvise},
     io::Errno,

@@ -3,8 +3,8 @@
 use super::stage::Stage;
 use forebay_testkit::proc;
 use rustix::fs::statvfs;
-use std::{collections::BTreeMap, fs, os::unix::fs::MetadataExt, path::Path};
-use walkdir::{DirEntry, WalkDir};
+use std::{collections::BTreeMap, fs, path::Path};
+use walkdir::{DirEntry, WalkDir, os::unix::MetadataExt as _};
 
 /// How many more descriptors the processes of one kind may have at the end, each: connections come and go.
 const DESCRIPTORS: u64 = 64;

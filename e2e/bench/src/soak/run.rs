@@ -14,7 +14,7 @@ use super::{
     tally::seconds,
 };
 use anyhow::{Context, ensure};
-use rand::{Rng, SeedableRng, rngs::SmallRng};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use std::{
     cmp::Reverse,
     collections::BTreeMap,

@@ -2,7 +2,7 @@
 
 use super::{history::Version, place::Dataset, scene::Scene};
 use forebay_testkit::s3::{Backend, Memory, Missing, Query, S3Server};
-use rand::{Rng, SeedableRng, rngs::SmallRng};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use std::{
     io,
     ops::RangeInclusive,

@@ -31,9 +31,7 @@ impl Reader {
         node: Option<&str>,
         big: &str,
     ) -> anyhow::Result<Reader> {
-        let on = node
-            .map(|node| format!("nodeName: {node}"))
-            .unwrap_or_default();
+        let on = node.map_or_default(|node| format!("nodeName: {node}"));
         let script = LOOP.replace('\n', "\n      ");
         kubectl.apply(&format!(
             r#"

@@ -7,7 +7,7 @@ use forebay_testkit::{
     process::Forebay,
     s3::{Effect, Fault, Op},
 };
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use std::{collections::BTreeMap, path::Path};
 
 #[test]

@@ -14,6 +14,7 @@ use std::{
     path::{Path, PathBuf},
 };
 use walkdir::WalkDir;
+use walkdir::os::unix::MetadataExt as _;
 
 pub(crate) const CALLS: [(Call, usize); 33] = [
     (Call::Save, 6),

@@ -2,7 +2,7 @@
 
 use super::{BACK, PATIENCE, noise};
 use crate::{store::Store, world::eventually};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{
     collections::BTreeMap,
     fs::{self, File, OpenOptions},

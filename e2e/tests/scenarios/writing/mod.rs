@@ -4,7 +4,7 @@ mod kills;
 
 use crate::{store::Store, world::eventually};
 use forebay_testkit::s3::{Effect, Fault, Op};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, RenameFlags, StatxFlags, renameat_with, statx};
 use std::{
     fs::{self, File, OpenOptions},

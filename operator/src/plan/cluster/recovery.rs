@@ -172,7 +172,7 @@ fn heal(observed: &Observed<'_>, master: u64, level: u32) -> Plan {
                 store,
                 needs_backup: is_restoring || backup::last(observed).is_some(),
                 level,
-                from_cluster: source.map(|it| it.cluster.clone()).unwrap_or_default(),
+                from_cluster: source.map_or_default(|it| it.cluster.clone()),
             });
             plan.attempt(
                 &observed.tasks,

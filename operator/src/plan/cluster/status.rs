@@ -64,7 +64,7 @@ pub fn status(facts: &Facts<'_>) -> (Vec<Finding>, CacheClusterStatus) {
         .collect();
     let quorum = view.quorum.as_ref();
     let counting = |id: &&u64| {
-        let members = quorum.map(|q| q.members.as_slice()).unwrap_or_default();
+        let members = quorum.map_or_default(|q| q.members.as_slice());
         members.iter().any(|m| m.id == **id && m.voter)
     };
     let (cluster_id, level) = recovery::identity(observed).unzip();
@@ -269,7 +269,7 @@ fn overlap<'a>(observed: &Observed<'a>) -> Option<Overlap<'a>> {
 /// reasons.
 fn was(observed: &Observed<'_>, reasons: &[Reason]) -> bool {
     let status = observed.cluster.status.as_ref();
-    let conditions = status.map(|s| s.conditions.as_slice()).unwrap_or_default();
+    let conditions = status.map_or_default(|s| s.conditions.as_slice());
     let ready = conditions.iter().find(|c| c.type_ == READY);
     ready.is_some_and(|c| c.status == "True" || reasons.iter().any(|reason| c.reason == *reason))
 }

@@ -110,7 +110,7 @@ pub(super) fn figures(dataset: &Dataset, table: &Table, usage: &Usage) -> Vec<Re
             let Some((row, list)) = reported(dataset, mount, table, usage) else {
                 return before.or_else(|| still_served(dataset, mount, table).cloned());
             };
-            let (commit, frozen) = before.map(|it| (it.commit, it.frozen)).unwrap_or_default();
+            let (commit, frozen) = before.map_or_default(|it| (it.commit, it.frozen));
             let (commit, frozen) = (
                 commit.or_else(|| row.options.get(COMMIT).cloned()),
                 list.map(|it| list_status(it, frozen)),

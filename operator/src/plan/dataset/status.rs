@@ -76,7 +76,7 @@ pub fn figures(
         dirty: dirty(dataset, usage).map(|dirty| DirtyStatus {
             files: view::sum([dirty.files]),
             bytes: view::sum([dirty.bytes]),
-            since: Time(dirty.since()),
+            since: Time(Timestamp::from_second(dirty.since().as_second()).unwrap_or_default()),
             failed_files: view::sum([dirty.failed]),
         }),
         lost_files: Some(sum(|u| u.lost_files)).filter(|files| *files > 0),

@@ -32,7 +32,7 @@ pub fn state(observed: &Observed<'_>, keys: &keys::Plan) -> State {
     };
     let gateway = observed.cluster.spec.gateway.as_ref();
     let status = GatewayStatus {
-        endpoint: gateway.map(|it| endpoint(&names, it)).unwrap_or_default(),
+        endpoint: gateway.map_or_default(|it| endpoint(&names, it)),
         replicas: sum(|status| status.desired_number_scheduled),
         ready: sum(|status| status.number_ready),
         namespaces: keys.namespaces.iter().cloned().collect(),

@@ -45,7 +45,7 @@ fn now(txn: &Txn) -> Moment {
 /// What the store has for a name, unless its key has a row.
 fn version_of(txn: &Txn, edge: Option<Edge>) -> Result<Option<Fingerprint>> {
     let row = edge.map(|edge| txn.known_inode(edge.ino)).transpose()?;
-    Ok(row.map(|row| row.as_file().map(File::fingerprint).unwrap_or_default()))
+    Ok(row.map(|row| row.as_file().map_or_default(File::fingerprint)))
 }
 
 fn wanted_file(txn: &Txn, ino: Ino) -> Result<Wanted> {

@@ -120,7 +120,7 @@ impl<'a> Crew<'a> {
         }
 
         let (permits, permitted) = mpsc::channel(1);
-        let mut permits = Some(permits).filter(|_| size > PART_SIZE);
+        let mut permits = (size > PART_SIZE).then_some(permits);
         let mut events = self.context.through.assign(task, permitted)?;
         let answered =
             |permit: &Option<CopyPermit<'_>>| permit.iter().for_each(CopyPermit::answered);

@@ -413,7 +413,7 @@ impl Job {
             started_ns: self.started_ns,
             progress: Some(status.progress.clone()),
             eta_s: eta.filter(|_| status.state == State::Running).unwrap_or(0),
-            error: error.map(Error::to_string).unwrap_or_default(),
+            error: error.map_or_default(Error::to_string),
         }
     }
 }

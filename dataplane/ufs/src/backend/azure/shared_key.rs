@@ -91,7 +91,7 @@ impl SharedKey {
         query.sort_unstable();
         lines.extend(query.into_iter().map(|(name, value)| {
             name.bytes()
-                .chain([b':'])
+                .chain(*b":")
                 .chain(percent_decode_str(value))
                 .collect()
         }));

@@ -200,8 +200,7 @@ impl Hub {
             .repository
             .path(prefix)
             .strip_suffix(b"/")
-            .map(|path| format!("/{}", encode(path)))
-            .unwrap_or_default();
+            .map_or_default(|path| format!("/{}", encode(path)));
         let first = self.api(&format!(
             "tree/{commit}{directory}?recursive={}&expand=false",
             depth == Depth::Recursive

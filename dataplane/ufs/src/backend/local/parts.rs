@@ -214,7 +214,7 @@ impl LocalStore {
     }
 
     pub(super) async fn start_parts(&self, key: &[u8], headers: &Headers) -> Result<Upload> {
-        let record = postcard::to_allocvec(&(key, headers)).expect("texts can be encoded");
+        let record = postcard::to_vec(&(key, headers)).expect("texts can be encoded");
         let start = move |store: &LocalStore| {
             let id = new_id();
             let directory = store.uploads().join(&id);

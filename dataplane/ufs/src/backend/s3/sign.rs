@@ -156,7 +156,7 @@ impl Signer {
         now: Timestamp,
         before: Option<&Derived>,
     ) -> Result<Derived, BadCredential> {
-        let utc = now.to_zoned(TimeZone::UTC);
+        let utc = now.to_zoned_datetime(TimeZone::UTC);
         let day = format!("{:04}{:02}{:02}", utc.year(), utc.month(), utc.day());
         let date = format!(
             "{day}T{:02}{:02}{:02}Z",

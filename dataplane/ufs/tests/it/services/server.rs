@@ -163,7 +163,7 @@ async fn serve(mut socket: BufReader<TcpStream>, state: Arc<Mutex<State>>) -> Op
             return None;
         }
         let length = format!("content-length: {}", text.len());
-        let length = Some(length.as_str()).filter(|_| !more.contains("content-length"));
+        let length = (!more.contains("content-length")).then_some(length.as_str());
         let headers = more.split('|').filter(|it| !it.is_empty()).chain(length);
         let headers = headers.collect::<Vec<_>>().join("\r\n");
         let response = format!("HTTP/1.1 {status} X\r\n{headers}\r\n\r\n{text}");

@@ -91,16 +91,16 @@ impl Cursor {
                 Change::Other(attr)
             },
         };
-        *block = postcard::to_extend(&row, std::mem::take(block)).expect("plain values serialise");
+        postcard::to_extend(&row, block).expect("plain values serialise");
         self.advance(&row);
     }
 
     /// Takes the next entry off a block.
-    pub(super) fn read(&mut self, block: &mut &[u8]) -> postcard::Result<()> {
-        let (row, rest) = postcard::take_from_bytes(block)?;
+    pub(super) fn read(&mut self, block: &mut &[u8]) -> Option<()> {
+        let (row, rest) = postcard::take_from_bytes(block).ok()?;
         *block = rest;
         self.advance(&row);
-        Ok(())
+        Some(())
     }
 
     fn advance(&mut self, row: &Row<'_>) {

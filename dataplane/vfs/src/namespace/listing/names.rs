@@ -184,7 +184,9 @@ impl Names {
         };
         let mut cursor = Cursor::default();
         for position in block * BLOCK..self.len.min((block + 1) * BLOCK) {
-            cursor.read(&mut rest).map_err(unreadable)?;
+            cursor
+                .read(&mut rest)
+                .ok_or_else(|| unreadable("it is damaged"))?;
             if let Some(found) = each(position, &cursor) {
                 return Ok(Some(found));
             }

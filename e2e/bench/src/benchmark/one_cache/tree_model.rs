@@ -6,7 +6,7 @@
 
 use forebay_client::placement::{Candidate, homes, relays};
 use forebay_types::{ContentVersion, FileId, Ino, PAGE_SIZE, WorkerId, page::EXTENT_SIZE};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 pub(super) const EXTENTS: usize = 5;
 const EXTENT_PAGES: usize = (EXTENT_SIZE / PAGE_SIZE) as usize;

@@ -234,6 +234,6 @@ fn said(plan: &Plan) -> String {
         let not = if finding.holds { "" } else { "!" };
         format!("{not}{}", finding.reason)
     };
-    assert!(condition::merge(&[], &plan.findings, None, at(0)).len() == 3);
+    assert_eq!(condition::merge(&[], &plan.findings, None, at(0)).len(), 3);
     plan.findings.iter().map(of).collect::<Vec<_>>().join(" ")
 }
