@@ -69,6 +69,8 @@ tool-%:
 	@$(or $(tool.$*),$(error there is no tool '$*'))
 
 tool.nextest = scripts/install-tool cargo-nextest 0.9.132 $(TOOLS)
+tool.older-runtimes = scripts/install-older-runtimes $(TOOLS)
+OLDER_JAVA := $(TOOLS)/older/lib/jvm
 tool.deny = scripts/install-tool cargo-deny 0.19.0 $(TOOLS)
 
 define tool.interfaces

@@ -12,10 +12,10 @@ hadoop-jar:
 	mvn --quiet --batch-mode --file clients/hadoop -Dforebay.build=$(CACHE)/hadoop package
 	@echo "$(HADOOP_JAR)"
 
-# Hadoop's contract tests, MapReduce and races of two nodes: make hadoop HADOOP=3.5.0.
-HADOOP := 3.3.4
-hadoop: test-build hadoop-jar
-	$(HADOOP_TESTS)/contracts.py $(HADOOP_JAR) $(HADOOP)
+# Hadoop's contract tests, MapReduce and races of two nodes: make hadoop HADOOP=3.3.4.
+HADOOP := 3.5.0
+hadoop: test-build hadoop-jar tool-older-runtimes
+	$(if $(filter 3.3.%,$(HADOOP)),JAVA_HOME=$(OLDER_JAVA)) $(HADOOP_TESTS)/contracts.py $(HADOOP_JAR) $(HADOOP)
 
 # Spark with Parquet, Delta Lake, Iceberg and Hive's metastore, on MinIO: make hadoop-engines SPARK=4.0.1 TEST=Engines.test_delta.
 SPARK := 3.5.7
@@ -23,5 +23,5 @@ hadoop-engines: test-build hadoop-jar
 	@scripts/install-deps lint
 	scripts/install-stores $(TOOLS)
 	clients/hadoop/install-spark $(TOOLS)/spark-$(SPARK) $(SPARK)
-	PATH="$(TOOLS)/spark-$(SPARK)/bin:$$PATH:$(TOOLS)/s3/bin" FOREBAY_JAR=$(HADOOP_JAR) \
+	JAVA_HOME=$(OLDER_JAVA) PATH="$(TOOLS)/spark-$(SPARK)/bin:$$PATH:$(TOOLS)/s3/bin" FOREBAY_JAR=$(HADOOP_JAR) \
 	TABLE_FORMATS=$(TOOLS)/spark-$(SPARK)/formats $(HADOOP_TESTS)/engines.py --verbose $(TEST)

@@ -37,7 +37,7 @@ case $1 in
     ;;
   *spark*)
     "$K/build.sh" spark
-    java=$(dirname "$(dirname "$(readlink -f "$(command -v java)")")")
+    java=$CACHE/tools/older/lib/jvm
     "$java/bin/jlink" --add-modules java.se,jdk.unsupported,jdk.incubator.vector,jdk.security.auth,jdk.management,jdk.crypto.ec --output "$t/java" >/dev/null
     echo 'spark:x:185:0::/tmp:/bin/sh' >"$t/passwd"
     files+=("$t/java=/opt/java" "$BIN/python/pyspark=/opt/spark" "$t/passwd=/etc/passwd")
