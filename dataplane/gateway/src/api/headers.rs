@@ -73,7 +73,7 @@ pub(super) fn of_response(headers: &Headers, query: &str) -> HeaderMap {
         let name = CONTENT
             .into_iter()
             .find(|known| name.strip_prefix("response-") == Some(known));
-        if let (Some(name), Ok(value)) = (name, HeaderValue::try_from(&*value)) {
+        if let (Some(name), Ok(value)) = (name, HeaderValue::from_bytes(value.as_bytes())) {
             response.insert(name, value);
         }
     }
@@ -87,7 +87,7 @@ pub(super) fn shown(headers: &Headers) -> HeaderMap {
         .filter_map(|(name, value)| {
             Some((
                 HeaderName::try_from(name).ok()?,
-                HeaderValue::try_from(value).ok()?,
+                HeaderValue::from_bytes(value.as_bytes()).ok()?,
             ))
         })
         .collect()

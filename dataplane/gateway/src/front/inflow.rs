@@ -1,5 +1,5 @@
 //! Meters the body of a request: the bytes that have left the connection and are not stored yet count towards the budget
-//! of the gateway. `s3s` holds a whole chunk of `aws-chunked`, and a whole XML document.
+//! of the gateway. `s3s` holds a whole signed chunk of `aws-chunked`, and a whole XML document.
 
 use crate::{error, wire::STALL};
 use futures::{StreamExt as _, stream};

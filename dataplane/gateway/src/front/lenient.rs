@@ -46,7 +46,7 @@ fn hoisted(uri: &Uri) -> impl Iterator<Item = (HeaderName, HeaderValue)> {
         let name = HeaderName::try_from(&*name)
             .ok()
             .filter(|name| HOISTED.iter().any(|start| name.as_str().starts_with(start)))?;
-        Some((name, HeaderValue::try_from(&*value).ok()?))
+        Some((name, HeaderValue::from_bytes(value.as_bytes()).ok()?))
     })
 }
 

@@ -188,6 +188,12 @@ impl Front {
         let builder = || {
             let mut config = S3Config::default();
             config.xml_max_body_size = MAX_DOCUMENT;
+            // The gateway has its own limits, with clearer errors. Uploads also take the route `Lenient`.
+            config.put_object_max_size = None;
+            config.custom_route_max_body_size = None;
+            config.aws_chunked_stream_max_chunk_size = usize::MAX;
+            // As in S3, `x-id` selects nothing.
+            config.operation_id_routing = false;
             let mut service = S3ServiceBuilder::new(api.clone());
             service.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
             service.set_auth(Secrets(directory.clone()));

@@ -83,7 +83,7 @@ impl Properties {
             .chain(acl);
         let mut given = HeaderMap::new();
         for (name, text) in all.filter_map(|(name, text)| Some((name, text?))) {
-            let value = HeaderValue::try_from(&text).map_err(|_| {
+            let value = HeaderValue::from_bytes(text.as_bytes()).map_err(|_| {
                 let text = format!(
                     "invalid value '{}' of an option: remove the control characters",
                     text.escape_debug()
@@ -181,7 +181,10 @@ impl Properties {
                 if let Some(value) = asked.get(name) {
                     let invalid =
                         |_| Error::new(Code::InvalidArgument, format!("invalid header '{name}'"));
-                    headers.insert(name, HeaderValue::try_from(value).map_err(invalid)?);
+                    headers.insert(
+                        name,
+                        HeaderValue::from_bytes(value.as_bytes()).map_err(invalid)?,
+                    );
                 }
             }
             return Ok(());

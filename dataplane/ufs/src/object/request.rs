@@ -117,7 +117,7 @@ impl Draft {
         self.headers.insert(RANGE, value.expect("digits"));
         // A weak tag never matches here (RFC 9110, 13.1.1): only the tag of the response can be compared.
         if !etag.is_empty() && !etag.starts_with("W/") {
-            let value = HeaderValue::try_from(etag).map_err(|_| {
+            let value = HeaderValue::from_bytes(etag.as_bytes()).map_err(|_| {
                 Error::new(
                     Code::InvalidArgument,
                     "the etag contains characters that are invalid in a header",
@@ -189,7 +189,7 @@ impl Draft {
 
     /// Adds a header.
     pub(crate) fn with_header(mut self, name: HeaderName, value: &str) -> Result<Draft> {
-        let value = HeaderValue::try_from(value).map_err(|_| {
+        let value = HeaderValue::from_bytes(value.as_bytes()).map_err(|_| {
             let text =
                 format!("the value of {name} contains characters that are invalid in a header");
             Error::new(Code::InvalidArgument, text)

@@ -171,6 +171,8 @@ fn odd_requests_are_taken_only_with_the_right_signature_and_body() {
         );
         assert_eq!(got.body, b"right");
     }
+    let large = gateway.request("PUT", "box/large").header("expires", 0);
+    large.body(&vec![1; 3 << 20]).send().ok();
     let mut unsigned = gateway.connect();
     unsigned.write(b"PUT /box/a HTTP/1.1\r\nexpires: 0\r\ncontent-length: 0\r\n\r\n");
     assert_eq!(unsigned.response().status, 403);

@@ -208,6 +208,8 @@ fn too_many_requests_are_told_to_slow_down_and_surplus_connections_wait() {
 
 #[test]
 fn chunks_cannot_fill_the_memory() {
+    // A signed chunk is held until its end, where the signature is checked.
+    let chunk = format!("40000000;chunk-signature={:064}\r\n", 0);
     for (memory, expected) in [
         ("--memory=64MiB", "503 SlowDown"),
         ("--memory=512MiB", "400 InvalidRequest"),
@@ -215,13 +217,11 @@ fn chunks_cannot_fill_the_memory() {
         let gateway = Gateway::on_bucket(&[memory]);
         let put = gateway
             .request("PUT", "box/k")
-            .header("x-amz-content-sha256", "STREAMING-UNSIGNED-PAYLOAD-TRAILER");
-        let put = put
-            .header("x-amz-trailer", "x-amz-checksum-crc32")
+            .header("x-amz-content-sha256", "STREAMING-AWS4-HMAC-SHA256-PAYLOAD")
             .header("x-amz-decoded-content-length", 1 << 30);
         let mut connection = put
             .header("content-length", (1 << 30) + 99)
-            .body(b"40000000\r\n")
+            .body(chunk.as_bytes())
             .start();
         let (before, piece) = (gateway.process.memory().unwrap().0, vec![0; 1 << 20]);
         let sent = (0..400).take_while(|_| connection.0.get_mut().write_all(&piece).is_ok());
