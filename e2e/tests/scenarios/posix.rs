@@ -428,7 +428,10 @@ fn a_synchronous_write_survives_a_kill() {
     let writes = [
         "os.write(os.open('0', os.O_CREAT | os.O_WRONLY | os.O_SYNC), b'x')",
         "os.write(os.open('1', os.O_CREAT | os.O_RDWR | os.O_DSYNC), b'x')",
-        "os.pwritev(os.open('2', os.O_CREAT | os.O_WRONLY), [b'x'], 0, os.RWF_DSYNC)",
+        // Not every build of Python has `pwritev2`.
+        "import ctypes as c; RWF_DSYNC = 2; data = c.create_string_buffer(b'x'); \
+         vector = (c.c_size_t * 2)(c.addressof(data), 1); fd = os.open('2', os.O_CREAT | os.O_WRONLY); \
+         assert c.CDLL(None).pwritev2(fd, vector, 1, c.c_long(0), RWF_DSYNC) == 1",
     ];
     for store in Store::with_scratch() {
         let mut local = store.mount();
