@@ -9,13 +9,33 @@ use http::{Request, Response, StatusCode, Uri};
 use hyper_util::client::proxy::matcher::Matcher;
 use reqsign_core::{Error, HttpSend, Result};
 use reqwest::{Client, redirect::Policy};
-use std::{io, net::IpAddr, time::Duration};
+use std::{cell::Cell, error::Error as _, io, net::IpAddr, time::Duration};
 
 /// Largest response, in bytes. Real ones have a few thousand.
 const MAX_RESPONSE: usize = 256 << 10;
 
 /// What to check if a token service does not accept a ServiceAccount.
 pub(crate) const FEDERATION_REMEDY: &str = "check that the identity in the options trusts the ServiceAccount and the issuer of this Kubernetes cluster";
+
+tokio::task_local! {
+    /// Why the last request to an identity service has failed.
+    static FAILURE: Cell<Option<String>>;
+}
+
+/// Adds to an error what the identity service has said, because Google's providers drop that.
+pub(crate) async fn explained(signing: impl Future<Output = Result<()>>) -> Result<()> {
+    let explaining = async {
+        signing
+            .await
+            .map_err(|error| match FAILURE.with(Cell::take) {
+                Some(why) if error.source().is_none() && why != error.to_string() => {
+                    error.with_source(io::Error::other(why))
+                }
+                _ => error,
+            })
+    };
+    FAILURE.scope(Cell::default(), explaining).await
+}
 
 #[derive(Debug)]
 pub(crate) enum IdentityServices {
@@ -69,10 +89,8 @@ impl IdentityServices {
             .build()
             .map_err(|_| io::Error::other("cannot set up TLS: install CA certificates"))
     }
-}
 
-impl HttpSend for IdentityServices {
-    async fn http_send(&self, request: Request<Bytes>) -> Result<Response<Bytes>> {
+    async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>> {
         let failed = |e: reqwest::Error| {
             let error = Error::unexpected("no response from the identity service");
             // Its URL may contain a token.
@@ -118,6 +136,16 @@ impl HttpSend for IdentityServices {
         *answer.status_mut() = status;
         *answer.headers_mut() = response.headers().clone();
         Ok(answer)
+    }
+}
+
+impl HttpSend for IdentityServices {
+    async fn http_send(&self, request: Request<Bytes>) -> Result<Response<Bytes>> {
+        let response = self.send(request).await;
+        let why = response.as_ref().err().map(Error::to_string);
+        // Only `explained` asks for it.
+        let _ = FAILURE.try_with(|failure| failure.set(why));
+        response
     }
 }
 

@@ -3,7 +3,10 @@
 use super::request::Draft;
 use crate::{
     error::{Error, Result},
-    http::{endpoint::Endpoint, identity::no_credentials},
+    http::{
+        endpoint::Endpoint,
+        identity::{explained, no_credentials},
+    },
 };
 use forebay_types::Code;
 use http::{Request, Uri};
@@ -37,7 +40,7 @@ pub(crate) async fn sign<K: SigningCredential>(
     parts.method = request.method.clone();
     parts.headers = request.headers.clone();
     parts.uri = url;
-    match timeout(WAIT, signer.sign(&mut parts, None)).await {
+    match timeout(WAIT, explained(signer.sign(&mut parts, None))).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => return Err(no_credentials(format!("no credentials: {remedy}"), error)),
         Err(late) => {
