@@ -53,6 +53,9 @@ def described(subject: str, member: griffe.Object | griffe.Alias) -> Facts:
         path = base if isinstance(base, str) else base.canonical_path
         if not path.startswith(f"{item.package.name}."):
             facts[f"{subject} base {path}"] = ""
+    # `class Name[T]` has this base without naming it.
+    if item.type_parameters:
+        facts[f"{subject} base typing.Generic"] = ""
     for name, inner in item.all_members.items():
         if not inner.is_private:
             facts |= described(f"{subject}.{name}", inner)
