@@ -32,7 +32,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
 RUN library=$(ls /usr/lib/*/libgssapi_krb5.so.2) \
     && cp -L "$library" $(ldd "$library" | sed -nE 's#^.*=> (/[^ ]*/lib(krb5|k5crypto|krb5support|com_err|keyutils)\.so[^ ]*) .*#\1#p') /out/lib/
 
-# glibc, libstdc++ and the certificates of authorities; no shell, nothing to write to. Whoever needs root says so in the manifest.
+# glibc, libgcc and the certificates of authorities; no shell, nothing to write to. Whoever needs root says so in the manifest.
 FROM gcr.io/distroless/cc-debian12:nonroot@sha256:9dac0a79194e45a7da0158a9c6da57b217585af0786db3845d1f0ec1a0dd182f
 COPY --from=build /out/ /usr/
 COPY --from=jar /out/forebay-hadoop.jar /usr/share/forebay/

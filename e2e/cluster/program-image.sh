@@ -19,7 +19,7 @@ if grep -q libgssapi_krb5 "$first"; then
   if [ -z "${loaded[0]}" ]; then echo "program-image: no libgssapi_krb5.so.2: install libgssapi-krb5-2" >&2; exit 1; fi
   files+=("${loaded[0]}=${loaded[0]}")
 fi
-for l in $(ldd "$first" "$@" "${loaded[@]}" 2>/dev/null | sed -nE 's#^.*[[:space:]](/[^ ]+) \(0x.*#\1#p' | sort -u); do files+=("$l=$l"); done
+files+=($("$K/libraries.sh" "$first" "$@" "${loaded[@]}"))
 c=/etc/ssl/certs/ca-certificates.crt
 if [ -f $c ]; then files+=("$c=$c"); fi
 bash "$K/image.sh" "$name" "$out" "[\"$dir/$(basename "$first")\"]" "${files[@]}"

@@ -7,14 +7,14 @@ set -euo pipefail
 out=$2
 # The interpreter, and where its library is, built modules included.
 read -r python lib < <(python3 -c 'import os, sys, sysconfig
-print(os.path.realpath(sys.executable), sysconfig.get_path("stdlib"))')
+print(os.path.realpath(sys.executable), os.path.realpath(sysconfig.get_path("stdlib")))')
 t=$(mktemp -d); trap 'rm -rf "$t"' EXIT
 cp -r "$lib" "$t/lib"
 # What programs do not import.
 rm -rf "$t"/lib/{test,idlelib,lib2to3,tkinter,site-packages,dist-packages,config-*}
 find "$t/lib" -name __pycache__ -prune -exec rm -rf {} +
-files=("$t/lib=$lib") programs=("$python") linked=("$t"/lib/lib-dynload/*.so) links="$python:/usr/bin/python3"
-entry='["python3"]' site=$(python3 -c 'import site, sys; print(site.getsitepackages([sys.base_prefix])[0])')
+files=("$t/lib=$lib") programs=("$python") linked=("$lib"/lib-dynload/*.so) links="$python:/usr/bin/python3"
+entry='["python3"]' site=$("$python" -c 'import site, sys; print(site.getsitepackages([sys.base_prefix])[0])')
 files+=("$(command -v busybox)=/bin/busybox")
 links+=" /bin/busybox:/usr/bin/env $(busybox --list | sed 's#.*#/bin/busybox:/bin/&#')"
 case $1 in
@@ -62,6 +62,6 @@ case $1 in
     links+=" /usr/bin/git:/usr/bin/git-upload-pack"
     ;;
 esac
-libraries=$( (ldd "${programs[@]}" "${linked[@]}" 2>/dev/null || true) | sed -nE 's#^.*[[:space:]](/[^ ]+) \(0x.*#\1#p' | sort -u)
-for file in "${programs[@]}" $libraries; do files+=("$file=$file"); done
+for file in "${programs[@]}"; do files+=("$file=$file"); done
+files+=($("$K/libraries.sh" "${programs[@]}" "${linked[@]}"))
 DIRS=/usr/bin LINKS=$links bash "$K/image.sh" "$1" "$out" "$entry" "${files[@]}"
