@@ -9,7 +9,7 @@ images:
   newTag: RELEASE.2025-09-07T16-13-09Z
 - name: python
   newName: docker.io/library/python
-  newTag: 3.13-slim
+  newTag: 3.15-slim
 configMapGenerator:
 - name: minio-fill
   files: [fill.py]
