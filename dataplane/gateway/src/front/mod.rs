@@ -23,10 +23,11 @@ use lenient::{Lenient, Verified};
 use parking_lot::Mutex;
 use response::{SILENCE, SLOW};
 use s3s::{
-    Body, S3Error, S3Result,
+    Body, S3Error, S3Request, S3Result,
     access::{S3Access, S3AccessContext},
     auth::Credentials,
     config::{S3Config, StaticConfigProvider},
+    dto::GetObjectInput,
     s3_error,
     service::{S3Service, S3ServiceBuilder},
     validation::NameValidation,
@@ -164,6 +165,17 @@ impl S3Access for Admission {
             context.s3_op().name(),
         )?;
         screen::require_supported(context.headers())
+    }
+
+    /// The gateway takes these from the query itself, because `s3s` refuses what is not ASCII.
+    async fn get_object(&self, request: &mut S3Request<GetObjectInput>) -> S3Result<()> {
+        let input = &mut request.input;
+        input.response_cache_control = None;
+        input.response_content_disposition = None;
+        input.response_content_encoding = None;
+        input.response_content_language = None;
+        input.response_content_type = None;
+        Ok(())
     }
 }
 
