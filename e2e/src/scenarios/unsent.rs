@@ -1,6 +1,5 @@
 //! The bucket is gone when a program closes its file, and then the Dataset is abandoned and the CacheCluster deleted.
 
-use anyhow::ensure;
 use forebay_testkit::kubernetes::{PATIENCE, Trial};
 
 const POD: &str = r"
@@ -46,13 +45,16 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     delete_in_vain(cluster, "UnsentFiles")?;
 
     let master = trial.leader("unsent")?;
-    let fs = |args: &[&str]| {
-        let exec = ["exec", &master, "--", "forebay", "fs"];
-        kubectl.run(&[&exec, args, &["--master=localhost:7000"]].concat())
+    let fs = |args: &[&'static str]| {
+        let exec = ["exec", master.as_str(), "--", "forebay", "fs"];
+        [&exec, args, &["--master=localhost:7000"]].concat()
     };
-    let problems = fs(&["problems", "/"])?;
-    ensure!(problems.contains("/default/unsent/file"), "{problems}");
-    fs(&["discard", "/default/unsent/file"])?;
+    // The cluster stays while the mount is removed and the worker sets the file aside.
+    let problems = fs(&["problems", "/", "--json"]);
+    kubectl.until("the file is unsent", PATIENCE, &problems, |it| {
+        it.contains("/default/unsent/file") && it.contains(r#""state":"unsent""#)
+    })?;
+    kubectl.run(&fs(&["discard", "/default/unsent/file"]))?;
     trial.delete("default", &["--ignore-not-found", cluster])?;
     Ok("the deletion waited until the file was discarded".to_owned())
 }

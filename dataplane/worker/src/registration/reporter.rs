@@ -127,7 +127,11 @@ impl Registrant for Reporter {
     }
 
     fn counters(&self) -> WorkerCounters {
-        self.engine.metrics.report(&self.engine.store)
+        // In this order, because a dirty file becomes an unsent one when its mount is removed.
+        let dirty = self.engine.dirty.table.lock().unstored().count();
+        let mut counters = self.engine.metrics.report(&self.engine.store);
+        counters.unsent_files += dirty as u64;
+        counters
     }
 
     fn mounts(&self) -> Vec<MountCounters> {

@@ -376,9 +376,9 @@ fn unsent(observed: &Observed<'_>) -> Option<Finding> {
         return Some(Finding::yes(DELETION_BLOCKED, Reason::NoLeader, message));
     }
     let unsent = view.workers.iter().map(|worker| worker.unsent_files);
-    // An abandoned Dataset leaves its mounts behind.
+    // The masters also know the dirty files of a worker that is down.
     let dirty = view.usage.values().filter_map(|usage| usage.dirty.as_ref());
-    let files = view::sum(unsent.chain(dirty.map(|dirty| dirty.files)));
+    let files = view::sum(unsent).max(view::sum(dirty.map(|dirty| dirty.files)));
     let message = format!(
         "workers have the only copy of files that were not uploaded ({files}): list them with 'forebay fs problems', and retry or discard them"
     );
