@@ -97,6 +97,8 @@ class TwoNodesTest {
   @Test
   void listingsAndMissesWaitForTheMasterButHitsDoNot() throws IOException {
     FileSystem node = nodes.get(0);
+    // For the first listing of a directory, the mount waits by itself, too.
+    node.listStatus(directory);
     long before = catchUps();
     node.getFileStatus(directory);
     assertEquals(before, catchUps());
