@@ -15,7 +15,7 @@ hadoop-jar:
 # Hadoop's contract tests, MapReduce and races of two nodes: make hadoop HADOOP=3.3.4.
 HADOOP := 3.5.0
 hadoop: test-build hadoop-jar tool-older-runtimes
-	$(if $(filter 3.3.%,$(HADOOP)),JAVA_HOME=$(OLDER_JAVA)) $(HADOOP_TESTS)/contracts.py $(HADOOP_JAR) $(HADOOP)
+	$(HADOOP_TESTS)/contracts.py $(HADOOP_JAR) $(HADOOP) $(if $(filter 3.3.%,$(HADOOP)),-Djvm=$(OLDER_JAVA)/bin/java)
 
 # Spark with Parquet, Delta Lake, Iceberg and Hive's metastore, on MinIO: make hadoop-engines SPARK=4.0.1 TEST=Engines.test_delta.
 SPARK := 3.5.7
