@@ -118,7 +118,7 @@ bench.tpch.run = $(MEASURE) FOREBAY_JAR=$(HADOOP_JAR) $(TPC) --spark $(SPARK_SCA
 
 #: tpcds           TPC-DS with DuckDB; DUCKDB_SCALE
 bench.tpcds.needs = $(FOR_PYTHON) tool-s3-clients tool-tpcds
-bench.tpcds.run = $(MEASURE) TPCDS_GENERATOR=$(TOOLS)/tpcds $(TPC) --suite TPC-DS --warm-passes 1 $(BENCH)
+bench.tpcds.run = $(MEASURE) TPCDS_PYTHON=$(TOOLS)/tpcds/bin/python $(TPC) --suite TPC-DS --warm-passes 1 $(BENCH)
 
 #: tables          strict metadata: answers during commits, TPC-H and Spark; BENCH="--only commits"
 # The other program runs in the same process, so TURNS does not apply.

@@ -6,7 +6,6 @@ import math
 import os
 import statistics
 import subprocess
-import sys
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -58,11 +57,10 @@ def generate_tpch(bed: Testbed, directory: Path, scale: float) -> list[str]:
 
 
 def generate_tpcds(bed: Testbed, directory: Path, scale: float) -> list[str]:
-    """In a process of its own, because TPCDS_GENERATOR holds another version of DuckDB."""
-    command = [sys.executable, Path(__file__).with_name("tpc_tables.py")]
+    """In a process of its own, because TPCDS_PYTHON has an older version of DuckDB."""
+    command = [os.environ["TPCDS_PYTHON"], Path(__file__).with_name("tpc_tables.py")]
     command += ["tpcds", str(scale), directory, bed.work]
-    environment = bed.environment | {"PYTHONPATH": os.environ["TPCDS_GENERATOR"]}
-    queries = json.loads(subprocess.check_output(command, env=environment))
+    queries = json.loads(subprocess.check_output(command, env=bed.environment))
     # An alias of query 90 is a keyword in the DuckDB that runs it.
     return [query.replace(") AT,", ') "at",') for query in queries]
 
