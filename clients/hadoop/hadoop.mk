@@ -14,8 +14,9 @@ hadoop-jar:
 
 # Hadoop's contract tests, MapReduce and races of two nodes: make hadoop HADOOP=3.3.4.
 HADOOP := 3.5.0
-hadoop: test-build hadoop-jar tool-older-runtimes
-	$(HADOOP_TESTS)/contracts.py $(HADOOP_JAR) $(HADOOP) $(if $(filter 3.3.%,$(HADOOP)),-Djvm=$(OLDER_JAVA)/bin/java)
+IS_OLDER_HADOOP := $(filter 3.3.%,$(HADOOP))
+hadoop: test-build hadoop-jar $(if $(IS_OLDER_HADOOP),tool-older-runtimes)
+	$(HADOOP_TESTS)/contracts.py $(HADOOP_JAR) $(HADOOP) $(if $(IS_OLDER_HADOOP),-Djvm=$(OLDER_JAVA)/bin/java)
 
 # Spark with Parquet, Delta Lake, Iceberg and Hive's metastore, on MinIO: make hadoop-engines SPARK=4.0.1 TEST=Engines.test_delta.
 SPARK := 3.5.7
