@@ -28,9 +28,10 @@ pub(super) fn failure(action: &str, error: &HdfsError) -> Failure {
             of_exception(class, message)
         }
         HdfsError::GSSAPIError(_, KDC_UNREACHABLE, _) => (Code::Unavailable, Retry::Never),
-        HdfsError::SASLError(_) | HdfsError::GSSAPIError(..) | HdfsError::NoSASLMechanism => {
-            (Code::PermissionDenied, Retry::Never)
-        }
+        HdfsError::PermissionDenied(_)
+        | HdfsError::SASLError(_)
+        | HdfsError::GSSAPIError(..)
+        | HdfsError::NoSASLMechanism => (Code::PermissionDenied, Retry::Never),
         HdfsError::IOError(_)
         | HdfsError::DataTransferError(_)
         | HdfsError::ChecksumError
@@ -41,7 +42,7 @@ pub(super) fn failure(action: &str, error: &HdfsError) -> Failure {
         HdfsError::OperationFailed(text) if text == NO_GSSAPI => (Code::Unsupported, Retry::Never),
         _ => (Code::Internal, Retry::Never),
     };
-    let is_denial = matches!(error, HdfsError::RPCError(class, _) if class.ends_with(".AccessControlException"));
+    let is_denial = matches!(error, HdfsError::PermissionDenied(_));
     let error = Error {
         is_denial,
         ..Error::new(code, format!("cannot {action}: {}", reason(error)))
@@ -89,6 +90,7 @@ fn of_exception(class: &str, message: &str) -> (Code, Retry) {
 fn reason(error: &HdfsError) -> String {
     let text = match error {
         HdfsError::AlreadyExists(message)
+        | HdfsError::PermissionDenied(message)
         | HdfsError::RPCError(_, message)
         | HdfsError::FatalRPCError(_, message) => message.clone(),
         HdfsError::IOError(error) => error.to_string(),
@@ -124,12 +126,12 @@ mod tests {
 
     #[test]
     fn exceptions_become_one_line_with_a_code() {
-        let denied = HdfsError::RPCError(
-            "org.apache.hadoop.security.AccessControlException".to_owned(),
+        let denied = HdfsError::PermissionDenied(
             "Permission denied: user=ann, access=READ\n\tat org.apache…".to_owned(),
         );
         let Failure { error, retry } = failure("read hdfs://nn/x", &denied);
         assert_eq!((error.code, retry), (Code::PermissionDenied, Retry::Never));
+        assert!(error.is_denial);
         assert_eq!(
             error.message,
             "cannot read hdfs://nn/x: Permission denied: user=ann, access=READ"

@@ -44,6 +44,7 @@ impl NameNodes {
                     ("dfs.client.socket-timeout", &idle),
                     // Ask each server how it authenticates, also without Hadoop's configuration files.
                     ("hadoop.security.authentication", "kerberos"),
+                    ("ipc.client.fallback-to-simple-auth-allowed", "true"),
                     ("dfs.data.transfer.protection", "authentication"),
                 ]);
             if let Some(user) = options.text("user") {

@@ -203,10 +203,10 @@ impl Staged {
                         client.modify_acl_entries(path, acl.entries).await?;
                     }
                 }
-                // ACLs are switched off, or the model was deleted meanwhile.
-                Err(HdfsError::RPCError(class, _))
-                    if class.ends_with(".AclException")
-                        || class.ends_with(".FileNotFoundException") => {}
+                // ACLs are switched off.
+                Err(HdfsError::RPCError(class, _)) if class.ends_with(".AclException") => {}
+                // The model was deleted meanwhile.
+                Err(HdfsError::FileNotFound(_)) => {}
                 Err(error) => return Err(error),
             }
             let permission = mode & PERMISSION_BITS;
