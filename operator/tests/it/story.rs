@@ -249,7 +249,7 @@ async fn from_apply_to_delete() {
     server.apply(&secret("bad"));
     dataset_says(&datasets, "imagenet", "Ready", "False", "AccessDenied").await;
     server.apply(&secret("good"));
-    dataset_says(&datasets, "imagenet", "Ready", "False", "NoWorkers").await;
+    dataset_says(&datasets, "imagenet", "Ready", "False", "NoNodes").await;
     let worker_toml = toml(
         maps.get("demo-worker-default").await.unwrap(),
         "worker.toml",
