@@ -24,5 +24,5 @@ hadoop-engines: test-build hadoop-jar
 	@scripts/install-deps lint
 	scripts/install-stores $(TOOLS)
 	clients/hadoop/install-spark $(TOOLS)/spark-$(SPARK) $(SPARK)
-	JAVA_HOME=$(OLDER_JAVA) PATH="$(TOOLS)/spark-$(SPARK)/bin:$$PATH:$(TOOLS)/s3/bin" FOREBAY_JAR=$(HADOOP_JAR) \
+	PATH="$(TOOLS)/spark-$(SPARK)/bin:$(OLDER_JAVA)/bin:$$PATH:$(TOOLS)/s3/bin" FOREBAY_JAR=$(HADOOP_JAR) \
 	TABLE_FORMATS=$(TOOLS)/spark-$(SPARK)/formats $(HADOOP_TESTS)/engines.py --verbose $(TEST)

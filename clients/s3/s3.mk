@@ -4,7 +4,7 @@
 
 S3_SPARK := $(TOOLS)/spark-4.0.1
 # Spark's directory comes first, because its jobs need the Python that has PySpark.
-S3_PYTHON = JAVA_HOME=$(OLDER_JAVA) PATH="$(S3_SPARK)/bin:$(OLDER_JAVA)/bin:$(TOOLS)/s3-clients/bin:$$PATH:/usr/sbin" \
+S3_PYTHON = PATH="$(S3_SPARK)/bin:$(OLDER_JAVA)/bin:$(TOOLS)/s3-clients/bin:$$PATH:/usr/sbin" \
 	PYTHONPATH=clients/tests:clients/s3/tests:clients/python/src:e2e/tests/benchmarks \
 	S3A=$(TOOLS)/s3a/jars TABLE_FORMATS=$(S3_SPARK)/formats TRINO_HOME=$(TOOLS)/trino PRESTO=$(TOOLS)/presto \
 	METASTORE=$(TOOLS)/metastore/jars JAVA_8=$(TOOLS)/java-8/bin/java EXAMPLES=$(TOOLS)/examples/jars \
