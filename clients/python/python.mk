@@ -23,12 +23,13 @@ test-python: lint-scripts test-build python-env
 	FOREBAY_BIN=$(TEST_BIN)/forebay FOREBAY_WHEELS=$(PYTHON_ENV)/wheels \
 	$(PYTHON_ENV)/bin/python $(PYTEST) clients/python/tests --ignore clients/python/tests/training
 
-# Needs micromamba, because the PyTorch of PyPI brings gigabytes of CUDA.
+# Needs micromamba, because the PyTorch of PyPI brings gigabytes of CUDA. conda-forge has this one for Python 3.13.
+# TensorFlow does not load with NumPy 2.6.
 training-env:
 	@[ -x $(TRAINING_ENV)/bin/pip ] || micromamba create --quiet --yes --prefix $(TRAINING_ENV) --channel conda-forge \
-		python=3.14 pip pytorch-cpu=2.14.1
-	@$(TRAINING_ENV)/bin/python $(PIP) install --root-user-action=ignore -c clients/python/requirements.txt \
-		flit_core fsspec numpy pytest pytest-timeout accelerate==1.16.0 lightning==2.6.6 tensorflow-cpu==2.22.1 torchdata==0.11.0
+		python=3.13 pip pytorch-cpu=2.14.1
+	@grep -v ^numpy clients/python/requirements.txt | $(TRAINING_ENV)/bin/python $(PIP) install --root-user-action=ignore -c /dev/stdin \
+		flit_core fsspec numpy==2.4.6 pytest pytest-timeout accelerate==1.16.0 lightning==2.6.6 tensorflow-cpu==2.22.1 torchdata==0.11.0
 	@$(TRAINING_ENV)/bin/python $(INSTALL_PACKAGE) --root-user-action=ignore
 
 # PyTorch, Lightning, Accelerate and TensorFlow on real mounts. TensorFlow runs in a process of its
