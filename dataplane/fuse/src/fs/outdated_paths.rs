@@ -103,16 +103,12 @@ impl<B: Backing> Fs<B> {
         if step == Some(Step::Refused) || self.second_opens.has(thread) {
             return Ok(());
         }
-        let namespace = self.namespace();
-        let mut is_outdated = false;
-        if step != Some(Step::LookedUp(node))
-            && let Ok(ino) = self.inode_of(node)
-        {
-            let looked_up = || Some(self.looked_up(node)?.0);
-            let dir = || looked_up().or_else(|| namespace.directory_of(ino));
-            is_outdated =
-                self.volume().follow_writers(dir).await && namespace.has_just_changed(ino);
-        }
+        let dir = || match self.looked_up(node) {
+            Some((dir, _)) => Some(dir),
+            None => self.namespace().directory_of(self.inode_of(node).ok()?),
+        };
+        let is_outdated =
+            step != Some(Step::LookedUp(node)) && self.volume().follow_writers(dir).await;
         if is_outdated {
             self.inodes().forget(node);
         }

@@ -10,21 +10,17 @@ use super::Namespace;
 use forebay_proto::{NOTICE_LASTS, NOTICE_PATIENCE, v1::Invalidation};
 use forebay_types::Ino;
 use parking_lot::RwLock;
-use quick_cache::sync::Cache;
 use std::{
     cell::LazyCell,
     collections::HashMap,
     time::{Duration, Instant},
 };
-use tokio::time::timeout;
 
 /// Less than the leader waits for a confirmation.
 const SILENCE: Duration = NOTICE_PATIENCE.saturating_sub(Duration::from_millis(500));
-/// How long a call waits for a leader that is merely silent.
-const PATIENCE: Duration = Duration::from_secs(1);
 /// For how long a kernel may still follow a name after its change was reported here.
 const LAG: Duration = Duration::from_millis(250);
-/// Directories with notices, beyond which all count as noticed. As many changed inodes are remembered.
+/// Directories with notices, beyond which all count as noticed.
 const MOST: usize = 4_096;
 /// Stands for all directories.
 const EVERYWHERE: Ino = Ino(0);
@@ -91,7 +87,8 @@ impl Table {
     fn caught_up(&mut self, asked: Instant) {
         self.heard = self.heard.max(asked);
         self.given.retain(|_, given| {
-            given.dirs.retain(|_, since| asked < *since + NOTICE_LASTS);
+            let lasts = |since: Instant| asked < since + NOTICE_LASTS + LAG;
+            given.dirs.retain(|_, since| lasts(*since));
             !given.dirs.is_empty()
         });
     }
@@ -117,24 +114,23 @@ impl Table {
 
 pub(super) struct Notices {
     table: RwLock<Table>,
-    /// When inodes were reported as changed.
-    changed: Cache<Ino, Instant>,
 }
 
 impl Notices {
     pub(super) fn new() -> Notices {
         Notices {
             table: RwLock::new(Table::new(Instant::now())),
-            changed: Cache::new(MOST),
         }
     }
 
     pub(super) fn hear(&self, message: &Invalidation) {
-        let now = Instant::now();
-        self.table.write().hear(message, now);
-        for ino in &message.inodes {
-            self.changed.insert(Ino(*ino), now);
-        }
+        self.table.write().hear(message, Instant::now());
+    }
+
+    /// The stream may have missed notices.
+    pub(super) fn missed(&self) {
+        let mut table = self.table.write();
+        table.note(Writer::Elsewhere, EVERYWHERE, false, Instant::now());
     }
 
     pub(super) fn caught_up(&self, asked: Instant) {
@@ -149,45 +145,31 @@ impl Namespace {
         table.note(writer, dir, is_move, Instant::now());
     }
 
-    /// Catches up if another writer than `own` may have changed a directory, and returns whether it may. `dir` gives `None` for one that
-    /// is not known. Without masters, the last known answers serve.
-    pub(crate) async fn follow_writers(
-        &self,
-        own: Writer,
-        dir: impl FnOnce() -> Option<Ino>,
-    ) -> bool {
-        let notices = &self.view.notices;
-        let doubt = notices.table.read().doubt(own, dir, Instant::now());
-        // Without a stream, nothing is cached.
-        let Some(doubt) =
-            doubt.filter(|_| self.session.is_some() && !self.view.progress.is_broken())
-        else {
+    /// Catches up if another writer than `own` may have changed a directory. Returns whether a kernel may have outdated
+    /// names of it. `dir` gives `None` for one that is not known. Without masters, the last known answers serve.
+    pub(crate) async fn follow_writers(&self, own: Writer, dir: impl Fn() -> Option<Ino>) -> bool {
+        let table = &self.view.notices.table;
+        let doubt = || table.read().doubt(own, &dir, Instant::now());
+        let Some(before) = doubt().filter(|_| self.session.is_some() && !self.is_cut_off()) else {
             return false;
         };
-        let caught_up = Box::pin(async {
-            tokio::select! {
-                biased;
-                () = self.cut_off() => {}
-                _ = self.catch_up() => {}
-            }
-        });
-        if doubt == Doubt::Notice {
-            caught_up.await;
-        } else if timeout(PATIENCE, caught_up).await.is_err() {
-            notices.table.write().heard = Instant::now();
+        // Without a stream, nothing is cached.
+        if !self.view.progress.is_broken() {
+            let caught_up = async {
+                tokio::select! {
+                    biased;
+                    () = self.cut_off() => {}
+                    _ = self.catch_up() => {}
+                }
+            };
+            Box::pin(caught_up).await;
         }
-        true
+        before == Doubt::Notice || doubt().is_some()
     }
 
     /// The directory of a file, if the cache knows it.
     pub fn directory_of(&self, ino: Ino) -> Option<Ino> {
         self.view.cache.directory_of(ino)
-    }
-
-    /// Whether a kernel may still know an inode by a name that it has lost.
-    pub fn has_just_changed(&self, ino: Ino) -> bool {
-        let changed = self.view.notices.changed.get(&ino);
-        changed.is_some_and(|at| at.elapsed() < LAG)
     }
 
     /// Whether a kernel may still know a directory by a name that another writer than `own` has taken from it.
@@ -219,8 +201,8 @@ mod tests {
         };
         table.hear(&message, start);
         table.note(OWN, Ino(8), false, start);
-        let end = start + NOTICE_LASTS;
-        table.caught_up(start + NOTICE_LASTS / 2);
+        let end = start + NOTICE_LASTS + LAG;
+        table.caught_up(start + NOTICE_LASTS);
         let doubts = |table: &Table| {
             [Some(Ino(7)), Some(Ino(8)), None].map(|dir| table.doubt(OWN, || dir, end))
         };

@@ -169,6 +169,7 @@ impl View {
     pub(super) async fn reach(&self, index: u64) {
         if !self.progress.reaches(index).await {
             self.reachability.suspect();
+            self.notices.missed();
             self.distrust_all();
         }
     }
@@ -182,6 +183,7 @@ impl View {
     /// The stream broke: leases are void.
     pub(super) fn lost(&self) {
         self.reachability.broke();
+        self.notices.missed();
         self.cache.unwatched();
         self.invalidate_all();
     }

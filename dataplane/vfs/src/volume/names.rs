@@ -57,9 +57,9 @@ fn is_linked(attr: &Attr) -> bool {
 }
 
 impl Volume {
-    /// Catches up if other volumes may have changed a directory, and returns whether they may. `dir` gives `None` for one
-    /// that is not known.
-    pub async fn follow_writers(&self, dir: impl FnOnce() -> Option<Ino>) -> bool {
+    /// Catches up if other volumes may have changed a directory, and returns whether the kernel may have outdated names of
+    /// it. `dir` gives `None` for one that is not known.
+    pub async fn follow_writers(&self, dir: impl Fn() -> Option<Ino>) -> bool {
         let own = self.context.as_writer();
         self.namespace().follow_writers(own, dir).await
     }

@@ -2,6 +2,7 @@
 
 use super::{
     one_winner::two_programs,
+    program::Program,
     scratch,
     writing::{volume_at, writable_volume},
     *,
@@ -124,14 +125,14 @@ fn reading_beside_a_directory_that_is_written_costs_no_call() {
 #[test]
 fn a_node_that_was_stopped_sees_what_has_returned_without_it() {
     let node = Node::in_cluster(1, 2);
-    let reader = writable_volume(&node, "through");
-    fs::write(reader.join("file"), "old").unwrap();
-    assert_eq!(fs::read(reader.join("file")).unwrap(), b"old");
-    let master = node.playground.role("master").next().unwrap();
+    let mut reader = Program::start(&writable_volume(&node, "through"));
+    reader.run("write('file', b'old'); file = open('file'); assert file.read() == 'old'");
     node.process.signal(Signal::STOP);
-    crate::releases::run(master.address.as_ref().unwrap(), "fs rm /ns/x/file");
+    crate::releases::run(&node.master.addresses().to_string(), "fs rm /ns/x/file");
+    reader.send("open('file')");
     node.process.signal(Signal::CONT);
-    assert_missing(&reader.join("file"));
+    assert_eq!(reader.answer().unwrap(), "ENOENT");
+    reader.end();
 }
 
 #[test]
