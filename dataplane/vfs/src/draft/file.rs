@@ -56,6 +56,8 @@ pub(super) struct State {
     pub(super) is_left_to_outbox: bool,
     /// What was published is not as safe as its mount promises before the under store has it.
     pub(super) needs_store: bool,
+    /// The under store may have a version of it that the masters do not know, so only the store can judge a conflict.
+    pub(super) is_store_ahead: bool,
     /// The time of the last version that other workers have got. They store it if they take this node for lost.
     pub(super) replicated_mtime_ns: Option<i64>,
 }
@@ -160,6 +162,7 @@ impl State {
             is_flushed: false,
             is_left_to_outbox: false,
             needs_store: false,
+            is_store_ahead: false,
             replicated_mtime_ns: None,
         }
     }

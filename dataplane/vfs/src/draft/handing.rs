@@ -139,7 +139,7 @@ impl Turn<'_> {
         }
         // The masters may not know its directory, but the under store knows its key.
         let era = self.context.vfs.namespace().lost_below();
-        if era != Ino(0) && self.is_stray(era) {
+        if era != Ino(0) && self.is_stray(era) || self.state.lock().is_store_ahead {
             return Ok(Offer::Declined);
         }
         let chosen = |_: &State| Some((file.clone(), revision));

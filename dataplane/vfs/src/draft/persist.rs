@@ -41,6 +41,7 @@ impl Steps for Version<'_> {
             let mut state = draft.edit();
             state.set_base(Some(content.clone()));
             state.apply(Event::Uploaded(self.revision));
+            state.is_store_ahead = true;
         }
         Ok(content.into())
     }
@@ -58,6 +59,7 @@ impl Steps for Version<'_> {
         if published.as_ref().is_err_and(|error| is_erased(error.code)) {
             self.draft.edit().forget_upload(self.record.stored.clone());
         }
+        self.draft.edit().is_store_ahead &= published.is_err();
         published
     }
 }

@@ -238,6 +238,10 @@ impl Recovery {
                 return engine.dirty.set_aside(orphan, why, false).await;
             };
             record.mount = mount;
+        } else if !orphan.row.is_replica && is_owned(&content) {
+            // Its mount is back, and its owner may still change it.
+            self.give_back(orphan);
+            return Ok(());
         }
         let row = &orphan.row;
         if orphan.uploaded.is_none() && !engine.dirty.require_intact(orphan, &content).await? {
@@ -335,11 +339,15 @@ impl Recovery {
         if judge(orphan, origin.as_ref(), true) == Verdict::TakeOver {
             return false;
         }
+        self.give_back(orphan);
+        tracing::info!(key = %orphan.key().escape_ascii(), "leaving a dirty file to its origin, which is reachable again");
+        true
+    }
+
+    fn give_back(&self, orphan: &Entry) {
         if let Some(entry) = self.engine.dirty.table.lock().current(orphan) {
             (entry.is_orphan, entry.silent_since, entry.error) = (false, None, None);
         }
-        tracing::info!(key = %orphan.key().escape_ascii(), "leaving a dirty file to its origin, which is reachable again");
-        true
     }
 
     /// Whether there is a later content, or a holder has stored this one. Programs may have removed it since.

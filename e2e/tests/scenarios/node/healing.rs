@@ -146,8 +146,43 @@ fn after_recover_programs_read_on_and_their_files_reach_the_store() {
         });
     }
     node.await_clean();
-    assert!(!cluster.run("fs problems /").contains("cats/"));
+    let problems = cluster.run("fs problems /");
+    assert!(!problems.contains("cats/"), "{problems}");
     assert_says(&cluster.run("report"), "started empty");
+}
+
+#[test]
+fn a_file_that_is_open_during_a_loss_is_in_no_conflict_with_itself() {
+    // A stopped worker never sees that the mount is missing.
+    for is_worker_stopped in [true, false] {
+        let mut cluster = Cluster::start();
+        let at = writable_volume(&cluster.node, "back");
+        assert_own_bytes(&at, "cats");
+        let mut program = Program::start(&at);
+        program.run("log = open('cats/open', 'wb', 0); log.write(b'before'); os.fsync(log)");
+        if is_worker_stopped {
+            cluster.node.signal_worker(0, Signal::STOP);
+        }
+        cluster.recover(&cluster.node.report().cluster);
+        let node = &cluster.node;
+        if !is_worker_stopped {
+            eventually("the worker misses the mount", RECOVERY, || {
+                cluster.run("fs problems /").contains("cats/open")
+            });
+        }
+        node.mount("/ns/x", "x", &node.world.credentials.secret_key, "back")
+            .unwrap();
+        cluster.run("fs ls /ns/x/cats");
+        node.signal_worker(0, Signal::CONT);
+        node.await_object("cats/open", b"before");
+        assert_own_bytes(&at, "cats");
+        program.run("os.stat('cats/open'); log.write(b', after'); log.close()");
+        program.end();
+        node.await_object("cats/open", b"before, after");
+        node.await_clean();
+        let problems = cluster.run("fs problems /");
+        assert!(!problems.contains("cats/"), "{problems}");
+    }
 }
 
 #[test]
