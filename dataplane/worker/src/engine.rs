@@ -396,6 +396,7 @@ impl Engine {
         let mut file = self.filler.located(&file);
         let mut fetch = from(file.clone(), range.start);
         let mut whole = BytesMut::new();
+        let mut failing = None;
         loop {
             match fetch.next().await {
                 Ok(Some(piece)) if piece.len() == length => return Ok(piece),
@@ -407,7 +408,10 @@ impl Engine {
                 Err(error) => {
                     let generation = fetch.generation;
                     drop(fetch);
-                    file = self.filler.source_failed(&file, generation, error).await?;
+                    let next = self
+                        .filler
+                        .source_failed(&file, generation, error, &mut failing);
+                    file = next.await?;
                     fetch = from(file.clone(), range.start + whole.len() as u64);
                 }
             }

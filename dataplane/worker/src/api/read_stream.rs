@@ -195,6 +195,7 @@ impl ReadStream {
             self.origin =
                 past_the_cache(&self.engine, &self.file_ref, &self.range, self.access.reach);
         }
+        let mut failing = None;
         while let Origin::Source(fetch) = &mut self.origin {
             match fetch.next().await {
                 Ok(piece) => {
@@ -205,7 +206,7 @@ impl ReadStream {
                     self.file_ref = self
                         .engine
                         .filler
-                        .source_failed(&self.file_ref, fetch.generation, error)
+                        .source_failed(&self.file_ref, fetch.generation, error, &mut failing)
                         .await?;
                     self.origin = past_the_cache(
                         &self.engine,

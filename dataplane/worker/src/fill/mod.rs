@@ -33,7 +33,7 @@ use std::{
 use tokio::{
     sync::{Notify, RwLock},
     task::yield_now,
-    time::timeout,
+    time::{sleep, timeout},
 };
 use touch::Touches;
 
@@ -47,6 +47,12 @@ const WRITE: usize = 256 << 10;
 /// After the under store has reported that the file changed, reads of missing pages fail for this
 /// long without another request.
 const STALE_MEMORY: Duration = Duration::from_secs(3);
+/// How long a read waits for the worker of a scratch file, which is enough for its restart.
+const RESTART_WAIT: Duration = Duration::from_secs(10);
+/// How long a read waits for the worker of a held file, which is enough for a holder to take over.
+const TAKEOVER_WAIT: Duration = Duration::from_secs(45);
+/// How often such a worker is tried.
+const RETRY: Duration = Duration::from_millis(500);
 /// How long a fill waits for space …
 const ROOM_WAIT: Duration = Duration::from_millis(300);
 /// … and after waiting in vain, for how long no other fill waits.
@@ -253,6 +259,7 @@ impl Filler {
         let extent = fill.bytes.start / EXTENT_SIZE;
         let is_use = file_fill.state.lock().extents.insert(extent);
         let mut touches = 0;
+        let mut failing = None;
         loop {
             let fetching = file_fill.fetching.read().await;
             // Other workers have the earlier version.
@@ -277,7 +284,10 @@ impl Filler {
                 }
                 Err(FillError::Source(error)) => error,
             };
-            match self.source_failed(&file_ref, generation, error).await {
+            match self
+                .source_failed(&file_ref, generation, error, &mut failing)
+                .await
+            {
                 Ok(moved) => file_ref = moved,
                 Err(error) => {
                     touches += 1;
@@ -321,28 +331,44 @@ impl Filler {
         self.moved.get(&file.id).unwrap_or_else(|| file.clone())
     }
 
-    /// Passes on an error of a source. That a file has changed is reported to the master first. If it has only moved, this
-    /// returns where to fetch it.
+    /// Passes on an error of a source. That a file has changed is reported to the master first. If it has only moved, or if
+    /// its worker may return, this returns where to fetch it. `failing`: when this read first missed that worker.
     pub(crate) async fn source_failed(
         &self,
         file: &Arc<FileRef>,
         generation: u64,
         error: Error,
+        failing: &mut Option<Instant>,
     ) -> Result<Arc<FileRef>> {
-        // A drain may have moved a scratch file before its worker has left.
-        let may_have_moved = file.scratch_content().is_some() && error.code.is_transient();
-        if error.code != Code::Stale && !may_have_moved {
+        // An upload, a drain or a holder may have moved the content.
+        let is_out_of_reach = file.scratch_content().is_some() && error.code.is_transient();
+        if error.code != Code::Stale && !is_out_of_reach {
             return Err(error);
         }
-        let Some(moved) = (self.on_stale)(file.clone(), generation)
-            .await
-            .map(Arc::new)
-        else {
-            self.metrics.stale_fills.inc_by(u64::from(!may_have_moved));
+        if let Some(moved) = (self.on_stale)(file.clone(), generation).await {
+            let moved = Arc::new(moved);
+            self.moved.insert(file.id, moved.clone());
+            return Ok(moved);
+        }
+        if !is_out_of_reach {
+            self.metrics.stale_fills.inc();
             return Err(error);
-        };
-        self.moved.insert(file.id, moved.clone());
-        Ok(moved)
+        }
+        if failing.get_or_insert_with(Instant::now).elapsed() >= self.patience(file.mount) {
+            return Err(error);
+        }
+        self.sources.suspect();
+        sleep(RETRY).await;
+        Ok(file.clone())
+    }
+
+    /// How long a read waits for the only worker that has a content.
+    fn patience(&self, mount: MountId) -> Duration {
+        let view = self.sources.view();
+        match view.mounts.get(&mount) {
+            Some(mounted) if !mounted.spec().is_scratch() => TAKEOVER_WAIT,
+            _ => RESTART_WAIT,
+        }
     }
 
     /// A writer for the pages of a fill. If there is no space, it waits briefly for eviction, which

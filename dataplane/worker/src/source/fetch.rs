@@ -18,12 +18,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::time::{sleep, timeout};
-
-/// How long the holder of a scratch file is retried, which is enough for its restart, …
-const HOLDER_WAIT: Duration = Duration::from_secs(10);
-/// … and how often.
-const HOLDER_RETRY: Duration = Duration::from_millis(250);
+use tokio::time::timeout;
 
 /// A worker that fails sooner has refused or reset the connection.
 const SLOW_FAILURE: Duration = Duration::from_secs(1);
@@ -47,8 +42,6 @@ pub struct Fetch {
     permit: Option<Permit>,
     current: Option<(Step, Pieces)>,
     failed: Option<Error>,
-    /// Until when the holder of a scratch file is retried.
-    deadline: Option<Instant>,
 }
 
 impl Fetch {
@@ -70,7 +63,6 @@ impl Fetch {
             permit: None,
             current: None,
             failed: None,
-            deadline: None,
         }
     }
 
@@ -144,7 +136,6 @@ impl Fetch {
                     let left = self.range.end - self.range.start;
                     bytes.truncate(left.min(bytes.len() as u64) as usize);
                     self.range.start += bytes.len() as u64;
-                    self.deadline = None;
                     match step {
                         Step::Peer(..) => self
                             .sources
@@ -173,19 +164,7 @@ impl Fetch {
     pub(crate) async fn open(&mut self) -> Result<()> {
         if self.steps.is_empty() {
             let none = || Error::new(Code::Unavailable, "no reachable source has the file");
-            let error = self.failed.take().unwrap_or_else(none);
-            let now = Instant::now();
-            let is_late = now >= *self.deadline.get_or_insert(now + HOLDER_WAIT);
-            if self.file.scratch_content().is_none() || !error.code.is_transient() || is_late {
-                return Err(error);
-            }
-            self.permit = None;
-            self.sources.suspect();
-            sleep(HOLDER_RETRY).await;
-            self.steps = self
-                .sources
-                .steps(&self.file, self.range.start, Reach::Peers);
-            return Ok(());
+            return Err(self.failed.take().unwrap_or_else(none));
         }
         self.admit().await?;
         let Some(step) = self.steps.pop_front() else {

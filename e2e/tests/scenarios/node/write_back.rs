@@ -230,6 +230,22 @@ fn another_worker_stores_the_files_of_a_lost_node() {
 }
 
 #[test]
+fn a_read_of_a_held_file_outlasts_the_loss_of_its_worker() {
+    let (node, here) = start();
+    let there = node.attach(&volume_at(&node, 1)).unwrap();
+    let _refusal = node.refuse_uploads("");
+    let content = b"weights".repeat(1_000_000);
+    fs::write(here.join("model"), &content).unwrap();
+    node.signal_worker(0, Signal::KILL);
+    // The kernel repeats no direct read.
+    let mut reader = Program::start(&there);
+    reader.run("import mmap; model = os.open('model', os.O_RDONLY | os.O_DIRECT); start = mmap.mmap(-1, 4096)");
+    reader.run("os.readv(model, [start]); assert start[:7] == b'weights'");
+    reader.end();
+    assert!(fs::read(there.join("model")).unwrap() == content);
+}
+
+#[test]
 fn a_restarted_node_stores_its_files_and_leaves_damaged_ones_to_the_holder() {
     let (mut node, at) = start();
     let refusal = node.refuse_uploads("");
