@@ -108,7 +108,8 @@ fn programs_never_miss_a_name_that_is_exchanged() {
         ] {
             store.assert_has(key, content);
         }
-        assert_eq!(fs::read_dir(at("")).unwrap().count(), 3, "{store}");
+        let entries: Vec<_> = fs::read_dir(at("")).unwrap().collect();
+        assert_eq!(entries.len(), 3, "{store}: {entries:?}");
     }
 }
 

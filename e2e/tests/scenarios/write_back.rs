@@ -315,6 +315,20 @@ fn names_can_be_swapped_before_the_store_has_followed() {
 }
 
 #[test]
+fn a_file_that_replaces_a_directory_has_one_name_while_the_store_has_both() {
+    let store = Store::bucket(BACK);
+    let world = &store.world;
+    store.put("name/inner", b"inner");
+    let _local = store.mount();
+    let denied = Fault::new(Effect::AccessDenied).on(Op::Delete);
+    let _denied = world.server.inject(denied);
+    fs::remove_dir_all(world.at("name")).unwrap();
+    fs::write(world.at("name"), "file").unwrap();
+    store.assert_has("name", "file");
+    assert_eq!(crate::tables::names(world, ""), ["name"]);
+}
+
+#[test]
 fn a_rename_that_the_store_refuses_keeps_its_source_and_can_be_discarded() {
     let store = Store::bucket(BACK);
     let world = &store.world;

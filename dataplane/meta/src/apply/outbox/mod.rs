@@ -14,7 +14,10 @@ use crate::{
     },
 };
 use bytes::Bytes;
-use forebay_types::{Fingerprint, Ino, MountId, Name};
+use forebay_types::{
+    FileKind, Fingerprint, Ino, MountId, Name,
+    escape::{Unescaped, beside_directory, is_escaped, unescape},
+};
 
 /// A key of a store.
 #[derive(Clone)]
@@ -131,12 +134,19 @@ fn put(txn: &mut Txn, key: &Key, row: OutboxRow) -> Result<()> {
 fn record_change(txn: &mut Txn, Key(mount, key): &Key) -> Result<()> {
     let top = txn.state.mounts.get(*mount).map(|mount| mount.dir);
     let mut dir = top.map(|top| txn.state.counters.inner(top));
-    for name in key.split(|byte| *byte == b'/') {
+    let mut names = key.split(|byte| *byte == b'/').peekable();
+    while let Some(name) = names.next() {
         let (Some(parent), Ok(name)) = (dir, Name::new(name.to_vec())) else {
             break;
         };
         changed::record(txn, parent, &name);
-        dir = txn.edge(parent, &name)?.map(|edge| edge.ino);
+        let edge = txn.edge(parent, &name)?;
+        let was_directory = names.peek().is_some();
+        if edge.is_some_and(|edge| was_directory != (edge.kind == FileKind::Directory)) {
+            // The store may have had both, and a listing gives the file another name then.
+            changed::record(txn, parent, &beside_directory(&name));
+        }
+        dir = edge.map(|edge| edge.ino);
     }
     Ok(())
 }
@@ -145,5 +155,16 @@ fn record_change(txn: &mut Txn, Key(mount, key): &Key) -> Result<()> {
 pub(super) fn has_name(txn: &Txn, dir: &Owner, name: &Name) -> Result<bool> {
     let key = Key::of(dir, name);
     let mut below = outbox::below(txn.kv, key.0, &[&key.1[..], b"/"].concat());
-    Ok(key.row(txn)?.is_some() || below.next().is_some())
+    if key.row(txn)?.is_some() || below.next().is_some() {
+        return Ok(true);
+    }
+    // While a file replaces a directory or the reverse, the store has both.
+    if is_escaped(name.as_bytes())
+        && let Unescaped::Plain(own) = unescape(name.as_bytes())
+        && let Ok(own) = Name::new(own)
+        && beside_directory(&own) == *name
+    {
+        return has_name(txn, dir, &own);
+    }
+    Ok(false)
 }
