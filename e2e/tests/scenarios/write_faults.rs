@@ -52,8 +52,17 @@ fn a_file_whose_close_has_failed_is_stored_when_the_store_takes_it() {
     assert_eq!(fs::read(world.at("run/model")).unwrap(), b"ours");
     let model = fs::metadata(world.at("run/model")).unwrap();
     assert_eq!(model.mode() & 0o777, 0o600);
+    assert!(
+        world
+            .fs(&["stat", "--json"], "run/model")
+            .contains(r#""key":null"#)
+    );
     denied.lift();
-    world.fs(&["retry"], "run");
+    assert!(
+        world
+            .fs(&["retry", "--json"], "run")
+            .contains(r#""stored":"/run""#)
+    );
     store.assert_has("run/model", "ours");
     store.assert_has("run/taken", "theirs");
     let mut keys = store.keys().into_iter();

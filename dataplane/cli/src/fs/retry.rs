@@ -29,6 +29,12 @@ pub(super) async fn run(
         super::flush::run(target).await?;
     }
     if !has_unsent {
+        let path = target.shown();
+        if json {
+            println!("{}", json!({"path": path, "stored": path}));
+        } else {
+            println!("stored {path}");
+        }
         return failed.complete;
     }
     let (pool, mut files) = failed.unsent(target)?;
