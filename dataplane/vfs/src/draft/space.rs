@@ -8,8 +8,7 @@ use super::{
 use forebay_client::{Reservation, Result};
 use forebay_types::Code;
 use parking_lot::Mutex;
-use std::{fs::File, ops::Range, sync::Arc, time::Duration};
-use tokio::time::sleep;
+use std::{fs::File, ops::Range, sync::Arc};
 
 /// How often a change waits for eviction: other writers may take the space first.
 const EVICTIONS: usize = 16;
@@ -32,15 +31,7 @@ impl Context {
             range: range.clone(),
             ahead,
         };
-        let reserve = || async {
-            self.worker()?
-                .reserve(content.clone(), wanted.clone())
-                .await
-        };
-        let mut granted = reserve().await;
-        if granted.as_ref().is_err_and(|it| it.code == Code::NoSpace) && self.drop_recent().await {
-            granted = reserve().await;
-        }
+        let granted = self.worker()?.reserve(content.clone(), wanted).await;
         let ahead = match granted {
             // To overwrite takes no space.
             Err(error) if error.code == Code::NoSpace && range.end <= dense_size(content) => 0,
@@ -48,17 +39,6 @@ impl Context {
         };
         room.lock().grant(&range, ahead);
         Ok(())
-    }
-
-    /// Frees the space of closed files that are kept open for their next edit. Returns whether there were any.
-    async fn drop_recent(&self) -> bool {
-        /// Other threads close them.
-        const CLOSING: Duration = Duration::from_millis(100);
-        let had_any = self.recent.clear();
-        if had_any {
-            sleep(CLOSING).await;
-        }
-        had_any
     }
 
     /// As [`Context::reserve`] for the first `size` bytes of a new content.
@@ -107,7 +87,6 @@ impl Context {
                 Err(error) if error.code == Code::NoSpace => {}
                 done => return done,
             }
-            self.drop_recent().await;
             let wanted = bytes.saturating_add(OVERHEAD);
             let made = self.worker()?.make_room(content.clone(), wanted).await;
             if made.is_err() {

@@ -37,11 +37,6 @@ impl RecentContents {
         Some(self.0.lock().remove(&ino)?.0)
     }
 
-    /// Returns whether there were any.
-    pub(super) fn clear(&self) -> bool {
-        !take(&mut *self.0.lock()).is_empty()
-    }
-
     pub(crate) fn expire(&self) {
         let is_recent = |(_, ended): &(Content, Instant)| ended.elapsed() < Hold::REUSED_WITHIN;
         self.0.lock().retain(|_, it| is_recent(it));

@@ -253,7 +253,7 @@ impl Dirty {
     pub(crate) async fn remove(&self, content: Arc<File>) -> Result<()> {
         let (store, table, id) = (self.store.clone(), self.table.clone(), id_of(&content)?);
         let removed = self.disk.run(move || {
-            table.lock().remove(id);
+            table.lock().end(id);
             store.dirty.remove(&content)
         });
         removed.await.map_err(|error| from_cache(&error))

@@ -3,6 +3,7 @@
 use super::queue::Schedule;
 use crate::replica::sums::Sums;
 use bytes::Bytes;
+use forebay_client::Hold;
 use forebay_proto::v1::{DirtyFiles, PendingFile};
 use forebay_types::{Attr, ContentId, Fingerprint, MountId, Ranges, SCRATCH_PREFIX};
 use std::{
@@ -10,7 +11,7 @@ use std::{
     collections::{BTreeMap, HashMap, HashSet, VecDeque},
     hash::{BuildHasher as _, Hash, RandomState},
     sync::Arc,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 /// Most directories of a mount in a heartbeat, and their greatest depth.
@@ -18,6 +19,8 @@ const MAX_DIRECTORIES: usize = 32;
 const MAX_DEPTH: usize = 8;
 /// Recovered replicas that are remembered for the return of their origin.
 const MAX_RECOVERED: usize = 16_384;
+/// How long the space of a removed large file may stay taken. Its FUSE host keeps it open for the next edit.
+const LINGERING: Duration = Hold::REUSED_WITHIN.saturating_add(Duration::from_secs(3));
 
 /// Dirty files of this node, and replicas, beyond which `close` waits for the under store.
 const MAX_FILES: [usize; 2] = [32_768, 65_536];
@@ -141,6 +144,8 @@ pub(crate) struct Table {
     pub(crate) recovered: VecDeque<u64>,
     /// The worker is stopping, and accepts no more.
     pub(crate) is_draining: bool,
+    /// When the last large file has ended.
+    ended: Option<Instant>,
 }
 
 type Index<K> = HashMap<K, Vec<ContentId>>;
@@ -174,6 +179,7 @@ impl Default for Table {
             incarnation: random_id(),
             recovered: VecDeque::new(),
             is_draining: false,
+            ended: None,
         }
     }
 }
@@ -204,6 +210,14 @@ impl Table {
         unindex(&mut self.by_name, &entry.row.content, content);
         self.counts[usize::from(entry.row.is_replica)] -= 1;
         Some(entry)
+    }
+
+    /// Removes a file that is about to be deleted.
+    pub(super) fn end(&mut self, content: ContentId) {
+        let removed = self.remove(content);
+        if removed.is_some_and(|entry| entry.size > Hold::REUSED_ABOVE) {
+            self.ended = Some(Instant::now());
+        }
     }
 
     pub(super) fn has_room_for(&self, content: ContentId, is_replica: bool) -> bool {
@@ -271,10 +285,11 @@ impl Table {
         all.filter(|entry| !entry.row.is_clean || entry.is_orphan)
     }
 
-    /// Whether it has a file other than `own` whose upload has not failed.
-    pub(crate) fn is_uploading_beside(&self, own: ContentId) -> bool {
+    /// Whether a file other than `own` is about to give up its space.
+    pub(crate) fn frees_space_beside(&self, own: ContentId) -> bool {
         let mut others = self.entries.values().filter(|entry| entry.content != own);
-        others.any(|entry| entry.error.is_none())
+        let lingers = self.ended.is_some_and(|at| at.elapsed() < LINGERING);
+        lingers || others.any(|entry| entry.error.is_none())
     }
 
     pub(crate) fn total(&self) -> Option<DirtyFiles> {

@@ -56,7 +56,7 @@ impl Drafts {
         while Instant::now() < deadline {
             let (store, attempt) = (self.store.clone(), attempt.clone());
             // A dirty file can be evicted after its upload.
-            let may_get_more = self.held.lock().is_uploading_beside(own);
+            let may_get_more = self.held.lock().frees_space_beside(own);
             match self.disk.blocking(move || attempt(&store)).await {
                 Ok(Some(result)) => return Ok(result),
                 Err(error) if error.code != Code::NoSpace || !may_get_more => return Err(error),
