@@ -2,7 +2,7 @@
 
 use super::{
     disk::now_ns,
-    file::{DirtyCopy, Draft, State},
+    file::{DirtyCopy, Draft, Known, State},
     guard::Changing,
     progress::{Event, Revision, Save, Stage},
 };
@@ -31,12 +31,32 @@ impl Draft {
         is_whole && state.dirty.is_some()
     }
 
-    /// The worker asks the masters about a copy that they may know.
+    /// Keeps the worker from storing a copy by itself.
     async fn withdraw(&self, copy: DirtyCopy) {
-        let withdrawn = async { self.context.worker()?.forget_draft(copy.file).await };
-        if !copy.is_offered
-            && let Err(error) = withdrawn.await
-        {
+        let withdrawn = async {
+            match copy.known {
+                Known::No => self.context.worker()?.forget_draft(copy.file).await,
+                // The worker asks the masters. If they do not know it, a record without a name ends.
+                Known::Maybe => {
+                    let nameless = Keep {
+                        record: DraftRecord {
+                            place: None,
+                            ..copy.record
+                        },
+                        is_durable: copy.is_durable,
+                        is_modified: false,
+                        is_refused: false,
+                        changes: None,
+                        edits: None,
+                        since_ns: copy.since_ns,
+                    };
+                    let worker = self.context.worker()?;
+                    worker.keep_draft(copy.file, nameless).await.map(drop)
+                }
+                Known::Yes => Ok(()),
+            }
+        };
+        if let Err(error) = withdrawn.await {
             tracing::warn!(%error, "the worker still has a dirty file that is no longer needed, and will upload it");
         }
     }
@@ -179,7 +199,7 @@ impl Changing<'_> {
             state.dirty = Some(DirtyCopy {
                 file: file.clone(),
                 hold: Some(hold),
-                is_offered: same.is_some_and(|it| it.is_offered),
+                known: same.map_or(Known::No, |it| it.known),
                 record,
                 revision,
                 is_durable,

@@ -84,14 +84,21 @@ pub(super) struct DirtyCopy {
     pub(super) file: Arc<File>,
     /// `None`: a predecessor of this process has left it with the worker.
     pub(super) hold: Option<Hold>,
-    /// The masters may know it, so only they can end it.
-    pub(super) is_offered: bool,
+    pub(super) known: Known,
     pub(super) record: DraftRecord,
     pub(super) revision: Revision,
     /// It survives a power cut.
     pub(super) is_durable: bool,
     /// When the under store started to lack something that was acknowledged.
     pub(super) since_ns: i64,
+}
+
+/// Whether the masters know a dirty copy. If so, only they can end it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Known {
+    No,
+    Maybe,
+    Yes,
 }
 
 impl Content {
@@ -428,7 +435,7 @@ impl Draft {
             .lock()
             .dirty
             .as_ref()
-            .is_some_and(|it| it.is_offered)
+            .is_some_and(|it| it.known != Known::No)
     }
 
     /// Whether workers may hold the version that it continues.

@@ -3,7 +3,7 @@
 use super::{
     dirty::Durability,
     disk::{failed, sync},
-    file::{DirtyCopy, Draft, State},
+    file::{DirtyCopy, Draft, Known, State},
     guard::{Changing, Turn},
     progress::{Event, Revision},
 };
@@ -146,7 +146,7 @@ impl Turn<'_> {
         let hold = self.keep(Durability::Crash, &reporting, chosen).await?;
         let mut state = self.edit();
         if let Some(dirty) = &mut state.dirty {
-            dirty.is_offered = hold.is_some();
+            dirty.known = hold.map_or(Known::No, |_| Known::Maybe);
         }
         if hold.is_some() && state.has(file) {
             state.apply(Event::Froze);
@@ -175,7 +175,7 @@ impl Turn<'_> {
             .map_err(|error| failed("publish", &error))?
             .len();
         let content = hold.content.fingerprint(size);
-        self.edit().unanswered = Some(file);
+        self.edit().unanswered = Some(file.clone());
         let published = self
             .publish_or_beside(record, &content, record.stored.clone())
             .await;
@@ -188,6 +188,13 @@ impl Turn<'_> {
         };
         state.unanswered = None;
         let ino = ino?;
+        if let Some(dirty) = state
+            .dirty
+            .as_mut()
+            .filter(|it| Arc::ptr_eq(&it.file, &file))
+        {
+            dirty.known = Known::Yes;
+        }
         state.needs_store = !hold.is_safe;
         state.set_published(content, revision);
         Ok(ino)

@@ -2,7 +2,7 @@
 
 use super::{
     context::{Context, DraftId},
-    file::{DirtyCopy, Draft, State, no_content},
+    file::{DirtyCopy, Draft, Known, State, no_content},
     progress::{Custody, Event, Progress, Tie},
     streaming::Streaming,
 };
@@ -81,7 +81,11 @@ impl Draft {
             state.unanswered = record.maybe_stored.then(|| dirty.content.clone());
             state.dirty = Some(DirtyCopy {
                 hold: None,
-                is_offered: record.maybe_stored,
+                known: if record.maybe_stored {
+                    Known::Maybe
+                } else {
+                    Known::No
+                },
                 file: dirty.content,
                 record,
                 revision: Progress::INHERITED,

@@ -388,6 +388,18 @@ fn an_open_that_the_next_fuse_host_repeats_truncates_the_file() {
 }
 
 #[test]
+fn a_synced_file_that_is_removed_under_the_next_fuse_host_stays_removed() {
+    let (mut node, at) = start();
+    let mut program = Program::start(&at);
+    program.run("file = open('file', 'wb', 0); file.write(b'synced'); os.fsync(file)");
+    node.replace_host(true);
+    program.run("os.remove('file'); file.close()");
+    program.end();
+    node.await_clean();
+    assert_eq!(node.object("file"), None);
+}
+
+#[test]
 fn the_next_fuse_host_does_not_write_into_a_file_that_the_cache_took_late() {
     let mut node = Node::start();
     let at = writable_volume(&node, "through");
