@@ -82,7 +82,7 @@ struct Run<'a> {
 }
 
 /// By the keys that an under store would have.
-fn tree(root: &Path) -> Tree {
+pub(crate) fn tree(root: &Path) -> Tree {
     let entries = WalkDir::new(root).min_depth(1).into_iter();
     let entries = entries.map(Result::unwrap).map(|entry| {
         let path = entry.path();

@@ -13,7 +13,6 @@ use crate::model::{
     two_nodes,
 };
 use forebay_testkit::s3::{Backend as _, Query};
-use walkdir::WalkDir;
 
 struct Cluster {
     node: Node,
@@ -69,16 +68,8 @@ impl Cluster {
 
     fn scratch_files(&self, dir: &str) -> Objects {
         catch_up(&self.observer);
-        let root = self.observer.join(dir);
-        let entries = WalkDir::new(&root).min_depth(1).into_iter();
-        let entries = entries.map(Result::unwrap).map(|entry| {
-            let key = entry.path().strip_prefix(&root).unwrap().display();
-            if entry.file_type().is_dir() {
-                return (format!("{key}/"), Vec::new());
-            }
-            (key.to_string(), fs::read(entry.path()).unwrap())
-        });
-        entries.collect()
+        let files = one_node::tree(&self.observer.join(dir)).into_iter();
+        files.map(|(key, (_, content))| (key, content)).collect()
     }
 }
 
