@@ -1,6 +1,7 @@
 //! An outside writer replaces a cached file. Programs that were shown the old version spare the new one.
 
 use crate::{store::Store, world::eventually, writing::PATIENCE};
+use forebay_testkit::s3::{Effect, Fault, Op};
 use std::{fs, process::Command, time::SystemTime};
 
 /// Scripts that read a file, and then remove or replace it.
@@ -152,6 +153,23 @@ fn a_version_is_spared_after_the_rename_of_its_directory() {
         }
         assert!(succeeds(&store, r#"cat "$0"; echo mine > "$0""#, "own/d/f"));
         assert!(succeeds(&store, script, "own"), "{store}");
+    }
+}
+
+#[test]
+fn a_file_that_another_program_of_the_mount_has_renamed_is_no_outside_version() {
+    for store in stores() {
+        store.put("one", b"one");
+        store.put("other", b"other");
+        let _local = store.mount();
+        let at = |name| store.world.at(name);
+        let _copies_fail = store.writes_back().then(|| {
+            let denied = Fault::new(Effect::AccessDenied).on(Op::Put);
+            store.world.server.inject(denied)
+        });
+        fs::read(at("one")).unwrap();
+        assert!(succeeds(&store, r#"mv "$0" "${0%other}one""#, "other"));
+        fs::remove_file(at("one")).unwrap();
     }
 }
 

@@ -128,7 +128,8 @@ impl InodeRow {
     pub(crate) fn outside_mtime_ns(&self) -> Option<i64> {
         let details = self.extension.as_ref().map(|it| &it.details);
         let is_published = details.is_some_and(|it| it.serial.is_some() || it.ctime_ns.is_some());
-        (self.access.set.is_none() || !is_published).then_some(self.mtime.0)
+        let is_untouched = self.access.set.is_none() && self.elsewhere().is_none();
+        (is_untouched || !is_published).then_some(self.mtime.0)
     }
 
     /// When the under store got the file under its present key.
