@@ -175,7 +175,10 @@ impl Turn<'_> {
             return Ok(());
         }
         let (vfs, record) = (&self.context.vfs, self.record());
-        if let Some((dir, name)) = record.place {
+        let era = vfs.namespace().confirm_loss(|| true).await;
+        // The number of a stray's directory says nothing about its key.
+        let is_placed = era == Ino(0) || !self.is_stray(era);
+        if let Some((dir, name)) = record.place.filter(|_| is_placed) {
             vfs.namespace().await_renames(dir).await?;
             let key = [&vfs.keys_in(dir).await?.1, name.as_bytes()].concat();
             if key != record.key {

@@ -16,8 +16,10 @@ impl Volume {
 
     /// Continues with the draft of a predecessor, and with so many of its writers. Without any, the caller has to open it.
     pub fn resume(&self, id: DraftId, snapshot: Snapshot, writers: u64) -> io::Result<Vec<Writer>> {
-        self.drafts
-            .insert(Draft::resume(&self.context, id, snapshot)?, None);
+        let draft = Draft::resume(&self.context, id, snapshot)?;
+        // The predecessor may have ended before it could follow a rename.
+        draft.suspect_move();
+        self.drafts.insert(draft, None);
         self.holder.asked.notify_one();
         let joined = (0..writers).filter_map(|_| self.drafts.join(id, Role::Writer));
         Ok(joined.map(|draft| Writer::local(self, draft)).collect())

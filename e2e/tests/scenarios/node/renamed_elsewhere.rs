@@ -234,6 +234,23 @@ fn a_scratch_writer_follows_its_file_after_an_attempt_to_exchange_it() {
 }
 
 #[test]
+fn the_next_fuse_host_follows_the_rename_of_a_directory() {
+    let mut node = Node::in_cluster(1, 2);
+    node.world.put_bytes("x/d/file", b"old");
+    let mut program = Program::start(&writable_volume(&node, "through"));
+    program.run("file = open('d/file', 'wb', 0); file.write(b'new')");
+    node.process.signal(Signal::STOP);
+    let masters = node.master.addresses().to_string();
+    crate::releases::run(&masters, "fs mv /ns/x/d /ns/x/e");
+    program.send("file.close()");
+    node.replace_host(true);
+    assert_eq!(program.answer().unwrap(), "ok");
+    program.end();
+    assert_eq!(node.object("e/file").unwrap(), b"new");
+    assert_eq!(node.object("d/file"), None);
+}
+
+#[test]
 fn a_node_that_wakes_from_a_hang_spares_what_was_written_in_the_renamed_directory() {
     let world = World::new();
     let cluster = world.dir.path().join("pg");
