@@ -59,7 +59,7 @@ case $1 in
     python3 -m zipfile -e "$BIN"/python/pip-*.whl "$t/site"
     files+=("$t/site/.=$site")
     programs+=(/usr/bin/git)
-    links+=" /usr/bin/git:/usr/bin/git-upload-pack"
+    links+=" /usr/bin/git:/usr/bin/git-upload-pack /usr/bin/git:/usr/bin/git-receive-pack"
     ;;
 esac
 for file in "${programs[@]}"; do files+=("$file=$file"); done

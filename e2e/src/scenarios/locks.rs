@@ -1,4 +1,4 @@
-//! Pods on two nodes increment a counter in SQLite under cluster locks, while processes are killed.
+//! Pods on two nodes push to one Git branch. Then they increment a counter in SQLite, while processes are killed.
 //!
 //! Each write mode has a Dataset with one database. They share a CacheCluster, so one kill hits both.
 
@@ -7,8 +7,23 @@ use forebay_testkit::kubernetes::{PATIENCE, ThrowAway, Trial};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-const IMAGE: &str = "python:3.15-slim";
+const IMAGE: &str = "python:3.15";
 const PROGRAM: &str = include_str!("counter.py");
+/// Arguments: how many commits each pod pushes, and its name. A push fails if the other node was faster.
+const PUSHES: &str = r#"set -e
+git config --global user.name "$2"; git config --global user.email "$2@example.com"
+git clone --quiet /data/shared.git /own; cd /own
+for n in $(seq "$1"); do
+  git commit --quiet --allow-empty --message "$2 $n"
+  until git pull --quiet --rebase && git push --quiet; do :; done
+done"#;
+const NEW_REPOSITORY: &str = "set -e
+git init --quiet --bare --initial-branch main /data/shared.git; git init --quiet /own; cd /own
+git -c user.name=first -c user.email=first@example.com commit --quiet --allow-empty --message first
+git push --quiet /data/shared.git HEAD:main";
+const COUNT_COMMITS: &str =
+    "cd /data/shared.git && git fsck --no-dangling && git rev-list --count main";
+const COMMITS: usize = 10;
 const MODES: [&str; 2] = ["back", "through"];
 /// Increments that each pod must add between two faults.
 const PROGRESS: usize = 3;
@@ -39,10 +54,13 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     }
     let ready = "jsonpath={.status.masters.ready}=3";
     kubectl.wait(&["cachecluster/locks"], ready, PATIENCE)?;
+    for counter in &counters {
+        trial.ready("default", &counter.claim)?;
+        counter.push_from([first, second])?;
+    }
     // The first pod creates the database.
     for node in [first, second] {
         for counter in &mut counters {
-            trial.ready("default", &counter.claim)?;
             counter.start_writer(node)?;
         }
         advance(&counters, "the start")?;
@@ -141,6 +159,45 @@ impl<'a> Counter<'a> {
     /// Starts `counter.py` in a new pod, and returns the pod's name.
     fn start(&mut self, role: &str, node: &str) -> anyhow::Result<String> {
         let name = format!("{}-{}-{role}-{node}", self.claim, self.pods.len());
+        let command = ["python3", "-c", PROGRAM, role, "/data/counter.db", &name];
+        self.apply_pod(&name, node, &command)?;
+        self.pods.push(name.clone());
+        self.wait_for(&name, &format!("{name} starts"), |_| true)?;
+        Ok(name)
+    }
+
+    /// Lets a pod on each node push commits at the same time, and finds all of them on the branch.
+    fn push_from(&self, nodes: [&String; 2]) -> anyhow::Result<()> {
+        self.shell("init", &nodes[..1], NEW_REPOSITORY)?;
+        self.shell("push", &nodes, PUSHES)?;
+        for log in self.shell("count", &nodes, COUNT_COMMITS)? {
+            let all = (2 * COMMITS + 1).to_string();
+            ensure!(log.trim() == all, "the branch needs {all} commits: {log}");
+        }
+        Ok(())
+    }
+
+    /// Runs a script on some nodes at the same time, and returns what each has printed.
+    fn shell(&self, role: &str, nodes: &[&String], script: &str) -> anyhow::Result<Vec<String>> {
+        let pod = |node: &String| format!("{}-{role}-{node}", self.claim);
+        let commits = COMMITS.to_string();
+        for node in nodes {
+            self.apply_pod(
+                &pod(node),
+                node,
+                &["sh", "-c", script, "sh", &commits, node],
+            )?;
+        }
+        let logs = nodes.iter().map(|node| {
+            let phase = self.wait_for_phase(&pod(node), &["Succeeded", "Failed"])?;
+            let log = self.trial.kubectl.run(&["logs", &pod(node)])?;
+            ensure!(phase == "Succeeded", "{} has failed: {log}", pod(node));
+            Ok(log)
+        });
+        logs.collect()
+    }
+
+    fn apply_pod(&self, name: &str, node: &str, command: &[&str]) -> anyhow::Result<()> {
         let pod = json!({
             "apiVersion": "v1",
             "kind": "Pod",
@@ -152,16 +209,14 @@ impl<'a> Counter<'a> {
                 "containers": [{
                     "name": "counter",
                     "image": IMAGE,
-                    "command": ["python3", "-c", PROGRAM, role, "/data/counter.db", name],
+                    "command": command,
+                    "env": [{"name": "HOME", "value": "/"}],
                     "volumeMounts": [{"name": "data", "mountPath": "/data"}],
                 }],
                 "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": self.claim}}],
             },
         });
-        self.trial.kubectl.apply(&pod.to_string())?;
-        self.pods.push(name.clone());
-        self.wait_for(&name, &format!("{name} starts"), |_| true)?;
-        Ok(name)
+        self.trial.kubectl.apply(&pod.to_string())
     }
 
     /// Waits for the log of a pod, and fails at once if its program has crashed.
@@ -180,11 +235,10 @@ impl<'a> Counter<'a> {
         bail!("expected that {what}:\n{}", tails.collect::<String>())
     }
 
-    fn wait_for_phase(&self, pod: &str, phases: &[&str]) -> anyhow::Result<()> {
+    fn wait_for_phase(&self, pod: &str, phases: &[&str]) -> anyhow::Result<String> {
         let phase = ["get", "pod", pod, "-o=jsonpath={.status.phase}"];
         let (kubectl, what) = (&self.trial.kubectl, format!("{pod} ends"));
-        let ended = kubectl.until(&what, PATIENCE, &phase, |now| phases.contains(&now));
-        ended.map(drop)
+        kubectl.until(&what, PATIENCE, &phase, |now| phases.contains(&now))
     }
 
     fn start_writer(&mut self, node: &str) -> anyhow::Result<()> {

@@ -261,7 +261,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "locks",
-        claim: "pods on two nodes count in one SQLite database while processes are killed: no increment is lost",
+        claim: "pods on two nodes push to one Git branch, and count in one SQLite database under kills: nothing is lost",
         shares: false,
         run: locks::run,
     },
