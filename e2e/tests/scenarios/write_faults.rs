@@ -54,8 +54,8 @@ fn a_file_whose_close_has_failed_is_stored_when_the_store_takes_it() {
     assert_eq!(model.mode() & 0o777, 0o600);
     assert!(
         world
-            .fs(&["stat", "--json"], "run/model")
-            .contains(r#""key":null"#)
+            .fs(&["stat"], "run/model")
+            .contains("only workers have")
     );
     denied.lift();
     assert!(

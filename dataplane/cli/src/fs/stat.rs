@@ -1,11 +1,7 @@
 //! `forebay fs stat`.
 
 use super::location::replicas;
-use crate::{
-    cluster::{Target, shown},
-    failure::Failure,
-    output,
-};
+use crate::{cluster::Target, failure::Failure, output};
 use forebay_types::{FileKind, SCRATCH_PREFIX};
 
 pub(crate) async fn run(target: &Target, json: bool) -> Result<(), Failure> {
@@ -16,10 +12,7 @@ pub(crate) async fn run(target: &Target, json: bool) -> Result<(), Failure> {
         FileKind::File => Some(replicas(target).await?),
     };
     let file = location.as_ref().and_then(|l| l.file.clone());
-    // A scratch file and a held one have neither.
-    let stored = file.as_ref().filter(|f| f.key != SCRATCH_PREFIX);
-    let key = stored.map(|f| shown(&f.key));
-    let etag = stored.and_then(|f| Some(f.fingerprint.clone()?.etag));
+    let fingerprint = file.as_ref().and_then(|f| f.fingerprint.clone());
     let cached = location
         .as_ref()
         .and_then(|l| l.replicas.iter().map(|r| r.cached_bytes).max())
@@ -35,8 +28,8 @@ pub(crate) async fn run(target: &Target, json: bool) -> Result<(), Failure> {
             "mtime_ns": attr.mtime_ns,
             "mode": attr.mode,
             "mount": file.as_ref().map(|f| f.mount),
-            "key": key,
-            "etag": etag,
+            "key": file.as_ref().map(|f| crate::cluster::shown(&f.key)),
+            "etag": fingerprint.map(|f| f.etag),
             "cached_bytes": location.as_ref().map(|_| cached),
         });
         println!("{value}");
@@ -48,15 +41,18 @@ pub(crate) async fn run(target: &Target, json: bool) -> Result<(), Failure> {
         ("inode", attr.ino.to_string()),
         ("modified", output::time(attr.mtime_ns)),
     ];
-    if file.is_some() {
+    if let (Some(file), Some(fingerprint)) = (file, fingerprint) {
         rows.push((
             "size",
             format!("{} ({} bytes)", output::size(attr.size), attr.size),
         ));
         rows.push(("version", attr.version.to_string()));
-        let nowhere = || "none: only workers have the file".to_owned();
-        rows.push(("key", key.unwrap_or_else(nowhere)));
-        rows.extend(etag.map(|etag| ("etag", etag)));
+        if file.key == SCRATCH_PREFIX {
+            rows.push(("key", "none: only workers have the file".to_owned()));
+        } else {
+            rows.push(("key", crate::cluster::shown(&file.key)));
+            rows.push(("etag", fingerprint.etag));
+        }
         rows.push((
             "cached",
             format!(
