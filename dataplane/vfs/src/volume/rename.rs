@@ -72,6 +72,8 @@ impl Volume {
         if let Some(dir) = moved.attr.filter(|attr| attr.kind == FileKind::Directory) {
             self.check_unwritten(to.0, &to.1).await?;
             self.rename_directory(&dirs, rename, dir.ino).await?;
+            // It has a new ctime, and the master's message may be slower than the next `stat`.
+            self.namespace().distrust(dir.ino);
             self.report_new_name(to);
             return Ok(());
         }
