@@ -24,7 +24,6 @@ use crate::{
     metrics::Metrics,
 };
 use forebay_client::{LocalWorker, LockSession, disk::Disk, sharing};
-use forebay_concurrency::Locks;
 use forebay_types::{Attr, Code, FileKind, Ino, Name, Special};
 use forebay_vfs::{Entry, Leased, Namespace, Place, Served, Space, Target, Usage, Vfs, Volume};
 use futures::FutureExt as _;
@@ -71,9 +70,6 @@ pub(super) struct Writing {
     pub(super) lockers: Mutex<HashSet<Locker>>,
     /// By node, the name and the serial number with which the kernel has looked it up last.
     pub(super) lookups: Cache<Ino, (Place, Ino)>,
-    /// Exclusive while a name is taken from its file, and shared while that is opened for writing. Otherwise the new draft
-    /// would miss the change, and end as a conflict copy.
-    pub(super) naming: Locks<Place>,
     pub(super) served: Served,
     leased: Mutex<LeasedNames>,
     pub(super) serials: Serials,
@@ -158,7 +154,6 @@ impl<B: Backing> Fs<B> {
             has_snapshots: settings.has_snapshots,
             lockers: Mutex::default(),
             lookups: Cache::new(LOOKUPS),
-            naming: Locks::default(),
             served: Served::default(),
             leased: Mutex::new(LeasedNames::new(Instant::now(), with.is_inherited)),
             serials,

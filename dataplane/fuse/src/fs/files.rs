@@ -125,8 +125,7 @@ impl<B: Backing> Fs<B> {
         may_move_on: bool,
         thread: u32,
     ) -> Result<(Writer, bool)> {
-        let name = self.writing.as_ref().zip(self.looked_up(node));
-        let name = name.map(|(writing, place)| writing.naming.of(place).read_owned());
+        let name = self.looked_up(node).map(|it| self.volume().keep_name(it));
         let _name_stays = OptionFuture::from(name).await;
         let nodes = &self.drafts.nodes;
         let shown = nodes.ino(node);

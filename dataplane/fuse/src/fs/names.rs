@@ -13,7 +13,6 @@ use forebay_types::{Access, Attr, Code, Ino, Special};
 use forebay_vfs::{Data, NewFile, Place, Served, Target};
 use futures::{FutureExt as _, StreamExt as _, future::OptionFuture, stream};
 use std::sync::Once;
-use tokio::sync::OwnedRwLockWriteGuard;
 
 /// A directory and a name, as the kernel knows them.
 type Entry<'a> = (Ino, &'a [u8]);
@@ -165,15 +164,10 @@ impl<B: Backing> Fs<B> {
     /// Removes a file. Programs that have it open keep it.
     pub async fn unlink(&self, parent: Ino, name: &[u8], thread: u32) -> Result<()> {
         let (place, _) = links::resolve(self.volume(), self.place(parent, name).await?).await?;
-        let _no_opening = self.take_name(&place).await;
+        let _no_opening = self.volume().take_name(&place).await;
         self.keep_for_readers(&place).await?;
         let remove = |seen| self.volume().remove(place.clone(), seen);
         self.sparing(Some(&place), thread, remove).await
-    }
-
-    /// Keeps programs from opening the file with a name for writing.
-    async fn take_name(&self, place: &Place) -> Option<OwnedRwLockWriteGuard<()>> {
-        Some(self.writing.as_ref()?.naming.take(place.clone()).await)
     }
 
     /// Gives a file that is about to lose its name a draft, if programs only read it. That keeps its attributes, for which
@@ -293,8 +287,8 @@ impl<B: Backing> Fs<B> {
         let (from, is_link) = links::resolve(volume, from.clone()).await?;
         let stored = (to.0, links::stored_as(&to.1, is_link)?);
         // The kernel has locked both directories, so the order does not matter.
-        let _source = self.take_name(&from).await;
-        let _target = OptionFuture::from((stored != from).then(|| self.take_name(&stored))).await;
+        let _source = volume.take_name(&from).await;
+        let _target = OptionFuture::from((stored != from).then(|| volume.take_name(&stored))).await;
         if let Some(draft) = volume.draft_at(&from) {
             self.drafts.set_renamed(Ino(draft.0), request);
         }

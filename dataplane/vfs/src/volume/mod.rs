@@ -46,7 +46,7 @@
 //! | | held while |
 //! |---|---|
 //! | the kernel's locks of directories, and its one lock of renames between them | a call of a program is under way |
-//! | the FUSE host's lock of a name | it is renamed or removed, or its file is opened for writing |
+//! | the lock of a name | it is renamed or removed, or its file is opened for writing |
 //! | a lock owner, then a locked file | a request for a lock is handled, or the file is handed over |
 //! | the opening of an id | a writer opens the file, or saves it at its end |
 //! | a request for a write lease | a draft is on its way into the directory |

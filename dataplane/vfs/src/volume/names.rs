@@ -13,6 +13,7 @@ use forebay_types::{
 };
 use futures::TryFutureExt as _;
 use std::{sync::Arc, time::Duration};
+use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard};
 
 /// What a name leads to.
 #[derive(Clone, Copy, Debug)]
@@ -62,6 +63,17 @@ impl Volume {
     pub async fn follow_writers(&self, dir: impl Fn() -> Option<Ino>) -> bool {
         let own = self.context.as_writer();
         self.namespace().follow_writers(own, dir).await
+    }
+
+    /// To be held while a name is renamed, replaced or removed. A draft that started meanwhile would miss the change, and end
+    /// as a conflict copy.
+    pub async fn take_name(&self, place: &Place) -> OwnedRwLockWriteGuard<()> {
+        self.naming.take(place.clone()).await
+    }
+
+    /// To be held while the file with a name is opened for writing. It excludes [`Volume::take_name`].
+    pub async fn keep_name(&self, place: Place) -> OwnedRwLockReadGuard<()> {
+        self.naming.of(place).read_owned().await
     }
 
     /// Whether a kernel may still know a directory by a name that another volume has taken from it.

@@ -2,7 +2,7 @@
 
 use super::{holder::Holder, quota::Quotas};
 use crate::{
-    draft::{Context, DirectoryTimes, DraftId, Drafts, Held, Observer, RecentContents},
+    draft::{Context, DirectoryTimes, DraftId, Drafts, Held, Observer, Place, RecentContents},
     namespace::Namespace,
     vfs::Vfs,
 };
@@ -20,6 +20,8 @@ pub struct Volume {
     pub(super) drafts: Arc<Drafts>,
     /// Held while a writer opens a file, or saves it at its end.
     pub(super) openings: Arc<Locks<DraftId>>,
+    /// Exclusive while a name is taken from its file, and shared while that is opened for writing.
+    pub(super) naming: Arc<Locks<Place>>,
     pub(super) quotas: Quotas,
     pub(super) holder: Arc<Holder>,
     /// The directory and mount of the last new file.
@@ -51,6 +53,7 @@ impl Volume {
             context,
             drafts,
             openings: Arc::default(),
+            naming: Arc::default(),
             quotas,
             last_created: Arc::default(),
             holder: Arc::new(Holder::new(None)),
