@@ -1,5 +1,5 @@
-//! Lets the files that are being saved arrive before this process ends. A successor would not know of their uploads, and
-//! could leave one behind under a name that its program gives up.
+//! Lets the files that are being saved arrive before this process ends. A successor of version 0.5 would not know of their
+//! uploads, and could leave one behind under a name that its program gives up.
 
 use std::time::Duration;
 use tokio::{

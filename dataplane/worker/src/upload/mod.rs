@@ -21,7 +21,10 @@ use forebay_client::{DraftRecord, Error, Master, Result, Upload, disk::Disk};
 use forebay_concurrency::Locks;
 use forebay_proto::v1::BehaviorRequest;
 use forebay_service::Shutdown;
-use forebay_types::{AccessChange, Code, Fingerprint, Ranges, ShownMount, strict::is_columnar};
+use forebay_types::{
+    AccessChange, Code, Fingerprint, MountId, Ranges, SCRATCH_PREFIX, ShownMount,
+    strict::is_columnar,
+};
 use forebay_ufs::{
     Content, Limits, NewObject, PART_SIZE, Part, PartContent, Precondition, StoreWriter, UnderStore,
 };
@@ -60,8 +63,8 @@ pub(crate) struct Uploads {
     streams: Streams,
     early: EarlyPuts,
     pub(crate) moves: Moves,
-    /// By the ids of the held contents that are being uploaded.
-    pub(crate) held: Locks<u64>,
+    /// The keys that are being uploaded.
+    keys: Locks<(MountId, Bytes)>,
     /// The directory with a record of each multipart upload.
     records: PathBuf,
     /// What all uploads together may have in memory: a quarter of the budget, and at least one part.
@@ -109,7 +112,7 @@ impl Uploads {
             streams: Streams::default(),
             early: EarlyPuts::default(),
             moves: Moves::default(),
-            held: Locks::default(),
+            keys: Locks::default(),
             records,
             room: Semaphore::new((room / PERMIT) as usize),
             parts: (room / PART_SIZE / 2).clamp(PARTS[0], PARTS[1]) as usize,
@@ -118,10 +121,50 @@ impl Uploads {
 
     /// Stores the content of a file in an under store. What the store has already is no conflict: this or another process
     /// may have ended before it heard of its upload.
-    pub(crate) async fn upload(&self, content: Arc<File>, to: Upload) -> Result<Fingerprint> {
-        let stored = self.try_upload(&content, to).await;
-        self.dirty.note_upload(&content, &stored);
-        stored
+    pub(crate) async fn upload(
+        self: &Arc<Self>,
+        content: Arc<File>,
+        to: Upload,
+    ) -> Result<Fingerprint> {
+        if to.key.starts_with(SCRATCH_PREFIX) {
+            return self.try_upload(&content, to).await;
+        }
+        // Parts are read one by one, and the next FUSE host may let programs change the file.
+        let outlives_caller = size(&content)? <= PART_SIZE;
+        self.upload_once(content, to, outlives_caller).await
+    }
+
+    /// As [`Uploads::upload`], for a content that never changes.
+    pub(crate) async fn upload_held(
+        self: &Arc<Self>,
+        content: Arc<File>,
+        to: Upload,
+    ) -> Result<Fingerprint> {
+        self.upload_once(content, to, true).await
+    }
+
+    /// `outlives_caller`: it goes on when its FUSE host or leader ends, and the request of their successor waits for it. A
+    /// request that was given up could reach the store after the file's deletion.
+    async fn upload_once(
+        self: &Arc<Self>,
+        content: Arc<File>,
+        to: Upload,
+        outlives_caller: bool,
+    ) -> Result<Fingerprint> {
+        // Not in the task, so that repeated requests do not pile up.
+        let alone = self.keys.take((to.mount, to.key.clone())).await;
+        let uploads = self.clone();
+        let upload = async move {
+            let _alone = alone;
+            let stored = uploads.try_upload(&content, to).await;
+            uploads.dirty.note_upload(&content, &stored);
+            stored
+        };
+        if !outlives_caller {
+            return upload.await;
+        }
+        let stopping = |_| Error::new(Code::Unavailable, "the worker is stopping");
+        tokio::spawn(upload).await.map_err(stopping)?
     }
 
     async fn try_upload(&self, content: &Arc<File>, mut to: Upload) -> Result<Fingerprint> {
@@ -189,7 +232,7 @@ impl Uploads {
 
     /// Uploads a file. Returns the record with what the under store has now.
     pub(crate) async fn upload_record(
-        &self,
+        self: &Arc<Self>,
         content: &Arc<File>,
         record: DraftRecord,
     ) -> Result<DraftRecord> {
@@ -208,7 +251,7 @@ impl Uploads {
 
     /// Uploads a file under another name, after a `conflict`.
     pub(crate) async fn upload_beside(
-        &self,
+        self: &Arc<Self>,
         content: &Arc<File>,
         record: &DraftRecord,
         (conflict, master): (Error, &Master),

@@ -11,6 +11,7 @@ mod deltas;
 mod healing;
 pub(crate) mod in_place;
 mod large_writes;
+mod late_requests;
 mod leases;
 mod long_outage;
 pub(crate) mod mappings;

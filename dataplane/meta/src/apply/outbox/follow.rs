@@ -1,6 +1,6 @@
 //! The steps by which a store follows the tree.
 
-use super::{Key, put, record_change, set_elsewhere, want, want_since, wanted_file};
+use super::{Key, end, put, record_change, set_elsewhere, want, want_since, wanted_file};
 use crate::{
     apply::{
         namespace::{stored, there, unhang},
@@ -92,11 +92,6 @@ pub(in crate::apply) fn step(
         }
     }
     Ok(Reply::Done)
-}
-
-fn end(txn: &mut Txn, key: &Key) -> Result<()> {
-    txn.set_outbox_row(key.0, &key.1, None);
-    record_change(txn, key)
 }
 
 /// A rename that is given up keeps its source.

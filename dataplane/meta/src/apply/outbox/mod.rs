@@ -123,11 +123,15 @@ fn want_since(
 /// A file that came and went leaves no row.
 fn put(txn: &mut Txn, key: &Key, row: OutboxRow) -> Result<()> {
     if row.wanted == Wanted::Nothing && row.is_untouched() {
-        txn.set_outbox_row(key.0, &key.1, None);
-        return record_change(txn, key);
+        return end(txn, key);
     }
     txn.set_outbox_row(key.0, &key.1, Some(row));
     Ok(())
+}
+
+fn end(txn: &mut Txn, key: &Key) -> Result<()> {
+    txn.set_outbox_row(key.0, &key.1, None);
+    record_change(txn, key)
 }
 
 /// Comparisons that began before must leave the key alone, and also the directories that exist because of it.

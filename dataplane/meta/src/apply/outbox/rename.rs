@@ -1,6 +1,8 @@
 //! Renames in the tree, with a row for each key that changes.
 
-use super::{Key, keep_directory, now, set_elsewhere, version_of, want, want_since, wanted_file};
+use super::{
+    Key, end, keep_directory, now, set_elsewhere, version_of, want, want_since, wanted_file,
+};
 use crate::{
     apply::{
         changed,
@@ -47,6 +49,8 @@ impl Move {
     /// `targets`: the new keys of the whole rename.
     fn may_close_cycle(&self, txn: &Txn, targets: &BTreeSet<&Bytes>) -> Result<bool> {
         let mut source = txn.known_inode(self.edge.ino)?.elsewhere().cloned();
+        // A file that returns to the key of its content needs no copy.
+        source.take_if(|key| *key == self.to.1);
         while let Some(key) = source {
             if targets.contains(&key) {
                 return Ok(true);
@@ -71,6 +75,10 @@ impl Move {
             txn.replace_inode(ino, &old, row);
             changed::record_keys(txn, ino);
             Wanted::Marker(ino)
+        } else if old.elsewhere() == Some(&self.to.1) {
+            // The store has kept it there, as the source of a copy.
+            set_elsewhere(txn, ino, None)?;
+            return end(txn, &self.to);
         } else {
             if old.elsewhere().is_none() {
                 set_elsewhere(txn, ino, Some(self.from.1))?;

@@ -1,0 +1,42 @@
+//! Requests to the under store that later calls make unnecessary, or could overtake.
+
+use super::{Node, PATIENCE, program::Program, write_back::start, writing::writable_volume};
+use forebay_testkit::s3::{Effect, Fault, Op};
+use std::time::Duration;
+
+#[test]
+fn a_rename_that_is_taken_back_needs_no_store_and_moves_no_other_file() {
+    let (node, at) = start();
+    let mut program = Program::start(&at);
+    program.run("os.mkdir('d'); write('d/ours', b'ours')");
+    node.flush();
+    program.run("os.listdir('d')");
+    node.world.put_bytes("x/d/theirs", b"theirs");
+    let held = Fault::new(Effect::Hold).below("x/d/theirs");
+    let held = node.world.server.inject(held);
+    program.send("os.rename('d/ours', 'd/theirs'); os.rename('d/theirs', 'd/ours')");
+    assert_eq!(program.answer_within(PATIENCE).as_deref(), Some("ok"));
+    held.lift();
+    node.flush();
+    assert_eq!(node.object("d/ours").unwrap(), b"ours");
+    assert_eq!(node.object("d/theirs").unwrap(), b"theirs");
+    program.run("assert open('d/ours').read() == 'ours'");
+}
+
+/// Otherwise it could reach the store after the rename, and bring the old name back.
+#[test]
+fn the_next_fuse_host_waits_for_the_upload_of_a_killed_one() {
+    let mut node = Node::start();
+    let at = writable_volume(&node, "through");
+    let mut program = Program::start(&at);
+    let held = Fault::new(Effect::Hold).on(Op::Put).below("x/new").times(1);
+    let held = node.world.server.inject(held);
+    program.send("write('new', b'saved'); os.rename('new', 'final')");
+    assert!(held.wait_for_hits(1, PATIENCE));
+    node.replace_host(true);
+    assert_eq!(program.answer_within(Duration::from_secs(3)), None);
+    held.lift();
+    assert_eq!(program.answer().as_deref(), Some("ok"));
+    assert_eq!(node.object("final").unwrap(), b"saved");
+    assert_eq!(node.object("new"), None);
+}
