@@ -3,6 +3,7 @@
 use super::{
     Outbox, PATIENCE, Urgency, is_within,
     plan::{Rows, waits_for},
+    quotas_of,
 };
 use crate::{
     change::key_locks::Subtree,
@@ -42,7 +43,7 @@ fn failure_ahead(
     }
     let mut failing = meta.outbox(*mount, b"")?;
     failing.retain(|(key, row)| row.failure.is_some() && !is_within(key, prefix));
-    if !waits_for(rows, &failing) {
+    if !waits_for(rows, &failing, &quotas_of(meta, *mount)) {
         return Ok(None);
     }
     Ok(failing.pop().and_then(|(_, row)| row.failure))

@@ -17,7 +17,7 @@ use crate::{
 };
 use bytes::Bytes;
 use forebay_meta::Meta;
-use forebay_types::{Code, Level, MountId, ScratchContent};
+use forebay_types::{Code, Level, MountId, Quotas, ScratchContent};
 use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -86,6 +86,10 @@ struct Urgency {
 /// Whether a key is that of a subtree, or below it.
 fn is_within(key: &[u8], subtree: &[u8]) -> bool {
     key.starts_with(subtree) || subtree.strip_suffix(b"/") == Some(key)
+}
+
+fn quotas_of(meta: &Meta, mount: MountId) -> Quotas {
+    meta.mount(mount).map_or_default(|it| it.spec.quotas())
 }
 
 /// Whether changes of a mount go to the tree first.

@@ -2,7 +2,11 @@
 
 use bytes::Bytes;
 use forebay_meta::{OutboxRow, Wanted};
-use std::{collections::BTreeSet, time::Duration};
+use forebay_types::Quotas;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 /// How long a row waits after its last change: many files are renamed or removed at once.
 const REST: Duration = Duration::from_secs(1);
@@ -17,27 +21,36 @@ struct Order<'a> {
     rows: &'a Rows,
     /// The keys that are still to be copied.
     sources: BTreeSet<&'a Bytes>,
-    /// The index since which the store has lacked a file that it does not refuse.
+    /// The index since which the store has lacked a file that it does not refuse: in the mount, …
     oldest_file: u64,
-    /// The indexes of the changes whose files it refuses.
-    refused: BTreeSet<u64>,
+    /// … and by the prefix of each claim, which is a directory with a quota.
+    oldest_in_claim: BTreeMap<&'a [u8], u64>,
+    /// The indexes of the changes whose files it lacks.
+    unstored: BTreeSet<u64>,
 }
 
 impl<'a> Order<'a> {
-    fn of(rows: &'a Rows) -> Order<'a> {
+    fn of(rows: &'a Rows, quotas: &'a Quotas) -> Order<'a> {
         let all = || rows.iter().map(|(_, row)| row);
-        let files = || all().filter(|row| matches!(row.wanted, Wanted::File { .. }));
-        let accepted = files().filter(|row| !row.is_refused() && has_data(row));
-        let refused = files().filter(|row| row.is_refused());
+        let files = all().filter(|row| matches!(row.wanted, Wanted::File { .. }));
+        let unstored = files.filter(|row| row.is_refused() || has_data(row));
+        let prefixes = quotas.limits().map(|(prefix, _)| prefix.as_bytes());
         Order {
             rows,
             sources: all().flat_map(sources_of).collect(),
-            oldest_file: accepted
-                .map(|row| row.since.index)
-                .min()
-                .unwrap_or(u64::MAX),
-            refused: refused.map(|row| row.changed.index).collect(),
+            oldest_file: oldest_file(rows),
+            oldest_in_claim: prefixes
+                .map(|it| (it, oldest_file(below(rows, it))))
+                .collect(),
+            unstored: unstored.map(|row| row.changed.index).collect(),
         }
+    }
+
+    /// The index of the oldest file that the deletion of a key may have to follow.
+    fn oldest_around(&self, key: &[u8]) -> u64 {
+        let ends = (1..=key.len()).filter(|end| key[end - 1] == b'/');
+        let mut claims = ends.filter_map(|end| self.oldest_in_claim.get(&key[..end]));
+        claims.next().copied().unwrap_or(self.oldest_file)
     }
 
     fn must_wait(&self, key: &Bytes, row: &OutboxRow) -> bool {
@@ -47,7 +60,9 @@ impl<'a> Order<'a> {
                 let mut others = below(self.rows, key).iter();
                 others.any(|(other, row)| other != key && row.wanted == Wanted::Nothing)
             }
-            Wanted::Nothing => self.oldest_file <= changed || self.refused.contains(&changed),
+            Wanted::Nothing => {
+                self.oldest_around(key) <= changed || self.unstored.contains(&changed)
+            }
             Wanted::File { is_empty: true, .. } => {
                 // The source of this very copy may be about to get data.
                 let is_copy = row.wanted.copied_key().is_some();
@@ -65,12 +80,13 @@ impl<'a> Order<'a> {
 }
 
 /// Returns the rows to send, the oldest first. `urgent`: the index up to which a call waits for the changes of a key.
-pub(super) fn due(
-    rows: &Rows,
+pub(super) fn due<'a>(
+    rows: &'a Rows,
+    quotas: &Quotas,
     now_ns: i64,
     urgent: impl Fn(&[u8]) -> u64,
-) -> Vec<&(Bytes, OutboxRow)> {
-    let order = Order::of(rows);
+) -> Vec<&'a (Bytes, OutboxRow)> {
+    let order = Order::of(rows, quotas);
     let is_due = |(key, row): &&(Bytes, OutboxRow)| {
         let is_ready = row.since.index <= urgent(key) || !is_resting(row, now_ns);
         row.sent.is_some() || is_ready && !order.must_wait(key, row)
@@ -81,9 +97,19 @@ pub(super) fn due(
 }
 
 /// Whether one of some rows waits for one of the `others`.
-pub(super) fn waits_for(rows: &Rows, others: &Rows) -> bool {
-    let order = Order::of(others);
+pub(super) fn waits_for(rows: &Rows, others: &Rows, quotas: &Quotas) -> bool {
+    let order = Order::of(others, quotas);
     rows.iter().any(|(key, row)| order.must_wait(key, row))
+}
+
+fn oldest_file(rows: &Rows) -> u64 {
+    let accepted = rows
+        .iter()
+        .filter(|(_, row)| !row.is_refused() && has_data(row));
+    accepted
+        .map(|(_, row)| row.since.index)
+        .min()
+        .unwrap_or(u64::MAX)
 }
 
 fn sources_of(row: &OutboxRow) -> impl Iterator<Item = &Bytes> {
@@ -160,7 +186,12 @@ mod tests {
     }
 
     fn keys(rows: &Rows, now_ns: i64, urgent: u64) -> Vec<&[u8]> {
-        let due = due(rows, now_ns, |_| urgent);
+        let due = due(
+            rows,
+            &"1GiB,one=1GiB,two=1GiB".parse().unwrap(),
+            now_ns,
+            |_| urgent,
+        );
         due.into_iter().map(|(key, _)| &key[..]).collect()
     }
 
@@ -208,6 +239,23 @@ mod tests {
             ("old/", Wanted::Nothing),
         ];
         assert_eq!(order(rows(&changes)), "compacted | old/part | old/");
+    }
+
+    #[test]
+    fn a_deletion_in_a_claim_follows_only_the_files_of_that_claim_and_its_own_rename() {
+        let changes = [
+            ("one/a/new", data()),
+            ("one/b/old", Wanted::Nothing),
+            ("two/old", Wanted::Nothing),
+            ("unclaimed", Wanted::Nothing),
+        ];
+        assert_eq!(
+            order(rows(&changes)),
+            "one/a/new two/old | one/b/old unclaimed"
+        );
+        let mut renamed = rows(&[("one/new", data()), ("two/old", Wanted::Nothing)]);
+        renamed[1].1.changed = renamed[0].1.changed;
+        assert_eq!(order(renamed), "one/new | two/old");
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! A row is recorded as sent, then the store gets one conditional request, and then the answer is recorded. So a new leader
 //! repeats just the requests without an answer.
 
-use super::{Key, Outbox, is_within, plan};
+use super::{Key, Outbox, is_within, plan, quotas_of};
 use crate::{
     error::{Error, Result, blocking},
     paths::segments,
@@ -155,7 +155,12 @@ impl Outbox {
             let at = rows.binary_search_by(|(it, _)| it.cmp(key));
             at.is_ok_and(|at| rows[at].1.revision == failures.revision || rows[at].1.sent.is_some())
         });
-        let mut due = plan::due(rows, self.journal.now_ns(), index_of);
+        let mut due = plan::due(
+            rows,
+            &quotas_of(&self.meta, mount),
+            self.journal.now_ns(),
+            index_of,
+        );
         due.retain(|(key, _)| {
             lane.failed.get(key).is_none_or(|failures| {
                 let is_awaited = calls_for(key).iter().any(|it| it.began > failures.last);
