@@ -15,7 +15,7 @@ use forebay_namespace::{
     tree::unknown,
 };
 use forebay_proto::v1::{self, lock_request::Action, locks_server};
-use forebay_types::{Code, Conflict, Ino, Level, Lock, LockKind, LockSessionId, MountSpec};
+use forebay_types::{Code, Conflict, Ino, Level, Lock, LockKind, LockSessionId, MountSpec, Name};
 use std::{
     ffi::OsStr,
     os::unix::ffi::OsStrExt as _,
@@ -145,6 +145,16 @@ impl Call<'_> {
 
     async fn change(&self, change: LockChange) -> Result<v1::LockResponse> {
         let _held = match &change {
+            LockChange::Claim(dir, name) if name.as_bytes() == Name::PROBE.as_bytes() => {
+                self.require_tree_first(*dir)?;
+                Some(
+                    self.term
+                        .stores
+                        .through
+                        .hold(Claim::Directory(*dir))
+                        .await?,
+                )
+            }
             LockChange::Claim(dir, name) => {
                 // The under store may have a name that the tree lacks.
                 self.term.namespace.sync().name_to_claim(*dir, name).await?;
@@ -203,6 +213,19 @@ impl Call<'_> {
             is_yielding,
             ..conflict
         }
+    }
+
+    /// Where the store decides on names, it has to be asked for each one.
+    fn require_tree_first(&self, dir: Ino) -> Result<()> {
+        let mount = self.meta.dir_state(dir)?.and_then(|state| state.mount);
+        let spec = mount.and_then(|it| self.meta.mount(it)).map(|it| it.spec);
+        if self.meta.level() >= Level::OUTBOX
+            && spec.is_some_and(|it| it.goes_ahead() || it.is_scratch())
+        {
+            return Ok(());
+        }
+        let text = format!("the names of directory {dir} must be claimed one by one");
+        Err(Error::new(Code::Unsupported, text))
     }
 
     fn require_option(&self, dir: Ino) -> Result<()> {

@@ -9,7 +9,7 @@ use crate::{
     outcome::Reply,
     table::lock::{HolderState, LockChange, LockCommand, LockHolder, LockPlan, Tree},
 };
-use forebay_types::{Code, Ino, LockKind, LockSessionId, MountId, Name, Op};
+use forebay_types::{Code, Ino, Level, LockKind, LockSessionId, MountId, Name, Op};
 use std::sync::Arc;
 
 pub(super) fn apply(txn: &mut Txn, command: &LockCommand) -> Result<Reply, Fault> {
@@ -82,9 +82,9 @@ pub(super) fn admit(txn: &Txn, op: &Op) -> Result<(), Fault> {
         no_replace: true,
         ..
     } = op
-        && txn.state.locks.claimant(*parent, name).is_some()
+        && let Some((code, reason)) = txn.state.locks.refuse_name(txn, None, *parent, name)
     {
-        return refused(Code::AlreadyExists, format!("'{name}' already exists"));
+        return refused(code, reason);
     }
     Ok(())
 }
@@ -114,6 +114,10 @@ fn put(txn: &mut Txn, incarnation: u64, holder: Option<LockHolder>) {
 }
 
 impl Tree for Txn<'_> {
+    fn level(&self) -> Level {
+        self.state.level
+    }
+
     fn has(&self, dir: Ino, name: &Name) -> Result<bool> {
         Ok(self.edge(self.state.counters.inner(dir), name)?.is_some())
     }

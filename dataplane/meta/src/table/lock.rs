@@ -4,7 +4,9 @@
 use super::schema;
 use crate::error::{Error, Result};
 use forebay_kv::{Batch, Read};
-use forebay_types::{Code, Conflict, Ino, Lock, LockKind, LockSessionId, LockSet, MountId, Name};
+use forebay_types::{
+    Code, Conflict, Ino, Level, Lock, LockKind, LockSessionId, LockSet, MountId, Name,
+};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,6 +34,7 @@ pub enum LockCommand {
 /// What a client asks for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LockChange {
+    /// From feature level 5 on, the claim of [`Name::PROBE`] is that of all free names of the directory.
     Claim(Ino, Name),
     Unclaim(Ino, Name),
     Set(Lock),
@@ -240,10 +243,38 @@ impl LockTable {
         dir: Ino,
         name: &Name,
     ) -> Result<Option<LockPlan>> {
-        let claimant = self.claimant(dir, name);
-        let is_taken = claimant.is_some_and(|(_, other)| other.state != HolderState::Live(session));
-        Ok((is_taken || tree.has(dir, name)?)
-            .then(|| LockPlan::Refused(Code::AlreadyExists, format!("'{name}' already exists"))))
+        if tree.has(dir, name)? {
+            return Ok(Some(LockPlan::Refused(Code::AlreadyExists, exists(name))));
+        }
+        let refusal = self.refuse_name(tree, Some(session), dir, name);
+        Ok(refusal.map(|(code, reason)| LockPlan::Refused(code, reason)))
+    }
+
+    /// Why the claims of sessions other than `own` keep a free name from being taken. `Renaming`: the caller must ask again,
+    /// because a session has claimed the whole directory for a moment.
+    pub(crate) fn refuse_name(
+        &self,
+        tree: &impl Tree,
+        own: Option<LockSessionId>,
+        dir: Ino,
+        name: &Name,
+    ) -> Option<(Code, String)> {
+        let is_whole = |name: &Name| {
+            tree.level() >= Level::OUTBOX && name.as_bytes() == Name::PROBE.as_bytes()
+        };
+        let others = self
+            .holders()
+            .filter(|(_, it)| Some(it.state) != own.map(HolderState::Live));
+        let claims = others.flat_map(|(_, holder)| &holder.rows.claims);
+        claims
+            .filter(|(of, _)| *of == dir)
+            .find_map(|(_, claimed)| {
+                if is_whole(claimed) || is_whole(name) {
+                    let reason = "another node is creating files in the directory";
+                    return Some((Code::Renaming, reason.to_owned()));
+                }
+                (claimed == name).then(|| (Code::AlreadyExists, exists(name)))
+            })
     }
 
     fn refuse_growth(&self, node: Option<&str>, own: usize, added: usize) -> Option<LockPlan> {
@@ -270,8 +301,14 @@ impl LockTable {
     }
 }
 
+fn exists(name: &Name) -> String {
+    format!("'{name}' already exists")
+}
+
 /// What a decision reads of the tree, by the numbers that clients know.
 pub(crate) trait Tree {
+    fn level(&self) -> Level;
+
     fn has(&self, dir: Ino, name: &Name) -> Result<bool>;
 
     /// `None` for a directory that was deleted.

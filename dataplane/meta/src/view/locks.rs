@@ -5,7 +5,7 @@ use crate::{
     error::Result,
     table::lock::{LockChange, LockPlan, LockTable, Tree},
 };
-use forebay_types::{Conflict, Ino, Lock, LockSessionId, MountId, Name};
+use forebay_types::{Code, Conflict, Ino, Level, Lock, LockSessionId, MountId, Name};
 use std::sync::Arc;
 
 /// The lock table at one moment.
@@ -23,9 +23,9 @@ impl Meta {
         Locks { meta, index, table }
     }
 
-    /// Whether a lock session has reserved the name for a file that is not in the tree yet.
-    pub fn is_claimed(&self, dir: Ino, name: &Name) -> bool {
-        self.locks().table.claimant(dir, name).is_some()
+    /// Why an operation cannot take a free name, if a lock session has reserved it.
+    pub fn refuse_name(&self, dir: Ino, name: &Name) -> Option<(Code, String)> {
+        self.locks().table.refuse_name(self, None, dir, name)
     }
 }
 
@@ -48,6 +48,10 @@ impl Locks<'_> {
 }
 
 impl Tree for Meta {
+    fn level(&self) -> Level {
+        Meta::level(self)
+    }
+
     fn has(&self, dir: Ino, name: &Name) -> Result<bool> {
         Ok(self.lookup(dir, name)?.is_some())
     }

@@ -3,8 +3,8 @@
 use crate::support::{CACHE, World, file, mount_of, name, rows, spec};
 use forebay_meta::{Command, LockChange, LockCommand, LockPlan, LockTable, Meta, Reply};
 use forebay_types::{
-    Access, Code, Details, Fingerprint, Ino, Lock, LockFamily, LockKind, LockRange, LockSessionId,
-    LockedFile, MountSpec, Op,
+    Access, Code, Details, Fingerprint, Ino, Level, Lock, LockFamily, LockKind, LockRange,
+    LockSessionId, LockedFile, MountSpec, Name, Op,
 };
 
 const ACCESS: Access = Access {
@@ -57,6 +57,10 @@ fn change(world: &mut World, session: u64, change: LockChange) -> Option<Code> {
     refusal(world, Command::Lock(command))
 }
 
+fn is_claimed(world: &World, dir: Ino, text: &str) -> bool {
+    world.meta.refuse_name(dir, &name(text)).is_some()
+}
+
 fn claim(world: &mut World, session: u64, dir: Ino, text: &str) -> Option<Code> {
     change(world, session, LockChange::Claim(dir, name(text)))
 }
@@ -81,7 +85,7 @@ fn one_session_gets_a_name_until_it_publishes_or_gives_up() {
         assert_eq!(claim(&mut world, session, root, text), expected);
     }
     change(&mut world, 2, LockChange::Unclaim(root, name("a")));
-    assert!(world.meta.is_claimed(root, &name("a")));
+    assert!(is_claimed(&world, root, "a"));
     change(&mut world, 1, LockChange::Unclaim(root, name("a")));
     assert_eq!(claim(&mut world, 2, root, "a"), None);
     assert_stored(&world);
@@ -97,7 +101,7 @@ fn one_session_gets_a_name_until_it_publishes_or_gives_up() {
         key: None,
     };
     assert_eq!(refusal(&mut world, Command::Op(publish)), None);
-    assert!(!world.meta.is_claimed(root, &name("a")));
+    assert!(!is_claimed(&world, root, "a"));
     assert_eq!(claim(&mut world, 1, root, "a"), exists);
     assert_stored(&world);
 }
@@ -138,6 +142,43 @@ fn operations_that_need_a_free_name_respect_claims() {
 }
 
 #[test]
+fn the_claim_of_a_directory_has_all_others_wait_from_level_5_on() {
+    let mut world = world();
+    let mkdir = || {
+        Command::Op(Op::Mkdir {
+            parent: Ino::ROOT,
+            name: name("free"),
+            access: ACCESS,
+        })
+    };
+    assert_eq!(claim(&mut world, 1, Ino::ROOT, Name::PROBE), None);
+    assert_eq!(claim(&mut world, 2, Ino::ROOT, "early"), None);
+    world.apply(Command::RaiseLevel {
+        level: Level::OUTBOX,
+    });
+    assert_eq!(
+        claim(&mut world, 2, Ino::ROOT, "late"),
+        Some(Code::Renaming)
+    );
+    assert_eq!(refusal(&mut world, mkdir()), Some(Code::Renaming));
+    assert_eq!(claim(&mut world, 1, Ino::ROOT, "open"), None);
+    change(
+        &mut world,
+        1,
+        LockChange::Unclaim(Ino::ROOT, name(Name::PROBE)),
+    );
+    assert_eq!(claim(&mut world, 2, Ino::ROOT, "late"), None);
+    assert_eq!(
+        claim(&mut world, 2, Ino::ROOT, "open"),
+        Some(Code::AlreadyExists)
+    );
+    assert_eq!(
+        claim(&mut world, 1, Ino::ROOT, Name::PROBE),
+        Some(Code::Renaming)
+    );
+}
+
+#[test]
 fn a_conflict_changes_nothing_and_a_closed_session_leaves_no_row() {
     let mut world = world();
     let before = rows(&*world.kv).len();
@@ -172,7 +213,7 @@ fn an_expired_session_keeps_exclusive_locks_and_claims_until_they_are_released()
         Command::Lock(LockCommand::Release { incarnation, dirs })
     };
     world.apply(release(scratch));
-    assert!(world.meta.is_claimed(scratch, &name("a")), "still live");
+    assert!(is_claimed(&world, scratch, "a"), "still live");
 
     world.apply(Command::Lock(LockCommand::Expire { incarnation }));
     assert_stored(&world);
@@ -186,7 +227,7 @@ fn an_expired_session_keeps_exclusive_locks_and_claims_until_they_are_released()
     assert_eq!(set(&mut world, 1, lock(LockKind::Shared, 1, 1)), None);
     let table = world.meta.locks().table;
     assert_eq!(table.session(LockSessionId(1)).unwrap().0, world.index);
-    assert!(world.meta.is_claimed(scratch, &name("a")));
+    assert!(is_claimed(&world, scratch, "a"));
     world.apply(release(scratch));
     assert_eq!(world.meta.locks().table.holders().count(), 2);
     assert_stored(&world);

@@ -27,6 +27,8 @@ pub enum Claim {
     Op(Box<Op>, Option<(Ino, Name)>),
     /// A name. Requests that were sent earlier may still hit it, unless its mount has two stores.
     Name(Ino, Name),
+    /// The names in a directory. The store may still lack earlier changes there.
+    Directory(Ino),
     /// The key of an object, which no earlier request can hit.
     Key(MountId, Bytes),
 }
@@ -106,6 +108,10 @@ impl WriteThrough {
         let keys = match &claim {
             Claim::Nothing => None,
             Claim::Name(dir, name) => Some(self.lock(&[(*dir, name)], &[]).await),
+            Claim::Directory(dir) => match self.meta.parent(*dir)? {
+                Some((parent, name)) => Some(self.lock(&[(parent, &name)], &[]).await),
+                None => None,
+            },
             Claim::Key(mount, key) => {
                 let key = of_object(*mount, key);
                 Some(self.runner.fence.lock(&self.keys, &key, &key).await)
@@ -140,7 +146,7 @@ impl WriteThrough {
 
     fn keys_of(&self, claim: &Claim) -> Vec<Subtree> {
         match claim {
-            Claim::Nothing => Vec::new(),
+            Claim::Nothing | Claim::Directory(_) => Vec::new(),
             Claim::Op(op, _) => self.subtrees(&names(op)),
             Claim::Name(dir, name) => self.subtrees(&[(*dir, name)]),
             Claim::Key(mount, key) => of_object(*mount, key),

@@ -335,11 +335,8 @@ impl WriteThrough {
 
     /// Refuses a name that a program has reserved for a new file, which the under store does not have yet.
     fn check_unclaimed(&self, dir: Ino, name: &Name) -> Result<()> {
-        if self.meta.is_claimed(dir, name) {
-            let text = format!("'{name}' already exists");
-            return Err(Error::new(Code::AlreadyExists, text));
-        }
-        Ok(())
+        let refusal = self.meta.refuse_name(dir, name);
+        refusal.map_or(Ok(()), |(code, reason)| Err(Error::new(code, reason)))
     }
 }
 

@@ -5,6 +5,7 @@ use crate::{namespace::Writer, vfs::Vfs};
 use async_trait::async_trait;
 use forebay_client::{
     Error, LocalWorker, Result,
+    call::after_renames,
     session::{Author, Permit},
 };
 use forebay_types::{Attr, Code, FileKind, Ino, LockSet, Name, Op};
@@ -133,7 +134,7 @@ impl Context {
         };
         // First, because the masters may grant it although the caller gives up.
         let claim = Claim(Some((self.clone(), place.clone())));
-        match locks.session.claim(place.0, &place.1).await {
+        match after_renames(|| locks.session.claim(place.0, &place.1)).await {
             Ok(()) => Ok(Some(claim)),
             Err(error) => {
                 if error.code == Code::AlreadyExists {
@@ -157,6 +158,9 @@ impl Context {
 pub(crate) struct Claim(Option<(Arc<Context>, Place)>);
 
 impl Claim {
+    /// That of a name whose whole directory is claimed.
+    pub(crate) const OF_DIRECTORY: Claim = Claim(None);
+
     /// Leaves the claim as it is.
     pub(crate) fn keep(mut self) {
         self.0 = None;

@@ -342,6 +342,11 @@ impl Draft {
             && state.progress.stage == Stage::Written
     }
 
+    /// Whether no other node may take its name before it is published.
+    pub(crate) fn is_claimed(&self) -> bool {
+        self.state.lock().is_claimed
+    }
+
     /// Whether its mount has no under store.
     pub(crate) fn is_scratch(&self) -> bool {
         self.state.lock().record.is_scratch()

@@ -29,7 +29,7 @@ mod twin;
 mod users;
 
 pub(crate) use commit::Steps;
-pub(crate) use context::Context;
+pub(crate) use context::{Claim, Context};
 pub use context::{DraftId, Observer, Place};
 pub(crate) use directory_times::DirectoryTimes;
 pub use dirty::Durability;

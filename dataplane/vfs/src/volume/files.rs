@@ -1,7 +1,7 @@
 //! Opens files for writing.
 
-use super::{holder::Asking, shared::Volume, whole::Whole, writer::Writer};
-use crate::draft::{Changing, Draft, DraftId, Place, Role, now_ns};
+use super::{holder::Asking, new_directories::probe, shared::Volume, whole::Whole, writer::Writer};
+use crate::draft::{Changing, Claim, Draft, DraftId, Place, Role, now_ns};
 use forebay_client::{DraftRecord, Error, Result, call::after_renames};
 use forebay_proto::v1::Seen;
 use forebay_types::{Access, Attr, Code, FileKind, FileRef, Ino, Name, Special, Xattrs};
@@ -45,15 +45,19 @@ impl Volume {
         self.context.await_locks(new.dir).await?;
         self.require_descriptor().await?;
         let place = new.name.map(|name| (new.dir, name));
-        let probe = || Name::new(Name::PROBE).expect("it is a valid name");
         let name = place.as_ref().map_or_else(probe, |(_, name)| name.clone());
         self.gather_strays(new.dir, Some(&name)).await?;
         if self.shown_at(new.dir, &name).is_some() {
             let text = format!("'{name}' already exists");
             return Err(Error::new(Code::AlreadyExists, text));
         }
+        let exclusive = place.as_ref().filter(|_| new.is_exclusive);
+        let directory = OptionFuture::from(exclusive.map(|_| self.claim_directory(new.dir)));
+        // Held until the draft is in its directory.
+        let directory = directory.await.flatten();
         let claim = async {
-            match place.as_ref().filter(|_| new.is_exclusive) {
+            match exclusive {
+                Some(_) if directory.is_some() => Ok(Some(Claim::OF_DIRECTORY)),
                 Some(place) => self.context.claim(place).await,
                 None => Ok(None),
             }

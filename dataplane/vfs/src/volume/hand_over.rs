@@ -1,6 +1,6 @@
 //! Gives a locked file back to the masters: when another node asks for it, or no program has locked it for a while.
 
-use super::{shared::Volume, ties::is_version_of};
+use super::{new_directories::probe, shared::Volume, ties::is_version_of};
 use crate::draft::{DraftId, FileLocks, HeldFile, nameless};
 use forebay_client::Result;
 use forebay_types::{Ino, Lock, LockFamily, LockKind, LockedFile};
@@ -150,7 +150,9 @@ impl Volume {
             self.replace_locks(&file, &locks);
         }
         for place in left.claims {
-            if self.drafts.at(place.0, &place.1).is_none() {
+            if place.1 == probe() {
+                self.claim_by_name(place.0).await?;
+            } else if self.drafts.at(place.0, &place.1).is_none() {
                 self.context.unclaim(&place).await;
             }
         }

@@ -248,13 +248,16 @@ impl Volume {
     }
 
     pub async fn create_dir(&self, (parent, name): Place, access: Access) -> Result<Attr> {
+        self.share_directory(parent).await?;
         let mkdir = Op::Mkdir {
             parent,
             name,
             access,
         };
         let none = || Error::new(Code::Internal, "a new directory has no attributes");
-        self.apply_in(&[parent], mkdir).await?.ok_or_else(none)
+        let made = self.apply_in(&[parent], mkdir).await?.ok_or_else(none)?;
+        self.new_directories.add(made.ino);
+        Ok(made)
     }
 
     /// Removes an empty directory.
@@ -392,6 +395,7 @@ impl Volume {
             attr: Some(attr).filter(|attr| attr.ino != Ino(0)),
             draft,
         }];
+        self.share_directory(parent).await?;
         let link = || Op::Link {
             ino: file[0].draft.as_ref().map_or(attr.ino, |draft| draft.ino()),
             parent,
@@ -418,6 +422,7 @@ impl Volume {
             return Err(Error::new(Code::Unsupported, text));
         }
         self.context.await_locks(parent).await?;
+        self.share_directory(parent).await?;
         let mut attr = self.attr(target).await?.value;
         self.quotas.charge_key(at, attr.size, attr.size).await?;
         // First, because it ends when it is uploaded.

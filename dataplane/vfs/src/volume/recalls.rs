@@ -1,6 +1,6 @@
 //! Reports the write leases of a volume, and answers their recalls. That needs no lock of the kernel.
 
-use super::{holder::Asking, shared::Volume};
+use super::{holder::Asking, new_directories::probe, shared::Volume};
 use crate::draft::{Draft, in_turns};
 use forebay_client::{Result, call::after_renames};
 use forebay_proto::v1::{HoldRequest, Recall, RecallState};
@@ -37,10 +37,7 @@ impl Volume {
     /// Gets a lease on a directory, for a draft that comes from elsewhere. The caller must not have the turn of a
     /// draft.
     pub(super) async fn lease(&self, dir: Ino) -> Result<Asking<'_>> {
-        Ok(self
-            .leased_key(dir, &Name::new(Name::PROBE).expect("it is a valid name"))
-            .await?
-            .1)
+        Ok(self.leased_key(dir, &probe()).await?.1)
     }
 
     /// Never ends.

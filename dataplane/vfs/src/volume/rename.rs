@@ -53,6 +53,9 @@ impl Volume {
     ) -> Result<()> {
         self.context.await_locks(from.0).await?;
         self.context.await_locks(to.0).await?;
+        if no_replace {
+            self.share_directory(to.0).await?;
+        }
         let moved = self.named(from.0, &from.1).await?;
         let replaced = self.named(to.0, &to.1).await?;
         let rename = Op::Rename {

@@ -1,6 +1,6 @@
 //! What the parts of a volume share.
 
-use super::{holder::Holder, quota::Quotas};
+use super::{holder::Holder, new_directories::NewDirectories, quota::Quotas};
 use crate::{
     draft::{Context, DirectoryTimes, DraftId, Drafts, Held, Observer, Place, RecentContents},
     namespace::Namespace,
@@ -22,6 +22,7 @@ pub struct Volume {
     pub(super) openings: Arc<Locks<DraftId>>,
     /// Exclusive while a name is taken from its file, and shared while that is opened for writing.
     pub(super) naming: Arc<Locks<Place>>,
+    pub(super) new_directories: Arc<NewDirectories>,
     pub(super) quotas: Quotas,
     pub(super) holder: Arc<Holder>,
     /// The directory and mount of the last new file.
@@ -54,6 +55,7 @@ impl Volume {
             drafts,
             openings: Arc::default(),
             naming: Arc::default(),
+            new_directories: Arc::default(),
             quotas,
             last_created: Arc::default(),
             holder: Arc::new(Holder::new(None)),

@@ -108,6 +108,19 @@ fn a_new_file_takes_two_calls_of_the_leader_and_one_request() {
     assert!(costs.socket_calls <= 2 * FILES + FILES / 4);
 }
 
+#[test]
+fn exclusive_creates_in_new_directories_share_their_claims() {
+    let (node, at) = start();
+    let mut program = Program::start(&at);
+    let before = node.calls("Lock");
+    program.run(&format!(
+        "for n in range({FILES}): os.makedirs(str(n // 8), exist_ok=True); open(f'{{n // 8}}/{{n}}', 'x').close()"
+    ));
+    // The first file of each directory, its claim, and the end of that. A slow machine needs more.
+    let calls = node.calls("Lock") - before;
+    assert!(calls < FILES * 3 / 4, "{calls}");
+}
+
 fn remove_tree(node: &Node, remove: impl FnOnce(&str)) -> Costs {
     for n in 0..FILES {
         node.world.put_bytes(&format!("x/tree/{n}"), b"x");

@@ -53,6 +53,33 @@ fn one_node_creates_a_name_exclusively() {
 }
 
 #[test]
+fn the_open_files_of_a_new_directory_stay_exclusive_also_under_the_next_fuse_host() {
+    let mut node = Node::in_cluster(1, 2);
+    let [mut one, mut other] = two_programs(&node, "back", &[]);
+    for dir in ["kept", "replaced"] {
+        one.run(&format!(
+            "os.mkdir('{dir}'); files = [open(f'{dir}/{{n}}', 'x') for n in range(4)]"
+        ));
+        if dir == "replaced" {
+            node.replace_host(true);
+        }
+        for taken in [
+            format!("open('{dir}/3', 'x')"),
+            format!("os.mkdir('{dir}/2')"),
+        ] {
+            other.send(&taken);
+            assert_eq!(other.answer().unwrap(), "EEXIST", "{taken}");
+        }
+        other.run(&format!(
+            "open('{dir}/free', 'x').close(); os.mkdir('{dir}/other')"
+        ));
+        one.run(&format!(
+            "os.mkdir('{dir}/own'); [file.close() for file in files]"
+        ));
+    }
+}
+
+#[test]
 fn one_node_renames_a_dirty_file_to_a_free_name() {
     let node = Node::in_cluster(1, 2);
     let mut programs = two_programs(&node, "back", &[]);

@@ -9,7 +9,11 @@ use crate::{
 use bytes::Bytes;
 use forebay_meta::Reply;
 use forebay_types::{Access, Attr, Code, FileKind, Fingerprint, Ino, MountId, MountSpec, Name, Op};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
+use tokio::time::sleep;
+
+/// While a directory is claimed, or being renamed.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A directory to which names may be added.
 pub(crate) struct Destination<'a> {
@@ -46,8 +50,13 @@ pub(crate) async fn make_directory(
                 name,
                 access,
             };
-            let made = context.through.submit(Intent::Op { op, since: 0 });
-            Ok(created(made.await?)?.ino)
+            loop {
+                let op = op.clone();
+                match context.through.submit(Intent::Op { op, since: 0 }).await {
+                    Err(error) if error.code == Code::Renaming => sleep(RETRY_INTERVAL).await,
+                    made => return Ok(created(made?)?.ino),
+                }
+            }
         }
     }
 }
