@@ -1,6 +1,6 @@
 //! The promises of `SEMANTICS.md`, as rules for the history of one program. Pure.
 
-use crate::program::{COUNTER, Call, Caller, PRIVATE};
+use crate::program::{COUNTER, Call, Caller, LOG, Mode, ONCE, PRIVATE};
 use forebay_client::Error;
 use forebay_types::Code;
 use std::{
@@ -21,7 +21,7 @@ pub(crate) enum Outcome {
     /// It has changed nothing.
     Refused(Code),
     /// It may have taken effect, or still do so.
-    Unknown(String),
+    Unknown(Code, String),
     Hangs,
 }
 
@@ -34,7 +34,7 @@ impl Outcome {
     }
 
     pub(crate) fn from_doubt(error: &Error) -> Outcome {
-        Outcome::Unknown(format!("{}: {}", error.code, error.message))
+        Outcome::Unknown(error.code, error.message.clone())
     }
 }
 
@@ -50,7 +50,7 @@ impl Event {
     fn may_act_after(&self, moment: Duration) -> bool {
         match self.outcome {
             Outcome::Done | Outcome::Counted(_) => self.ended >= moment,
-            Outcome::Unknown(_) | Outcome::Hangs => true,
+            Outcome::Unknown(..) | Outcome::Hangs => true,
             Outcome::Read(_) | Outcome::Refused(_) => false,
         }
     }
@@ -99,7 +99,7 @@ pub(crate) fn all_are_whole(history: &[Event], at_rest: &Files) -> Result<(), St
     let is_written = |text: &String| history.iter().any(|it| it.text() == Some(text));
     let at_rest = at_rest
         .iter()
-        .filter(|(path, _)| !path.starts_with(COUNTER));
+        .filter(|(path, _)| !path.starts_with(COUNTER) && !path.starts_with(LOG));
     let mut all = read.chain(at_rest.map(|(_, text)| text));
     match all.find(|text| !text.is_empty() && !is_written(text)) {
         Some(text) => Err(format!("nobody has written {text:?}")),
@@ -204,16 +204,80 @@ pub(crate) fn locks_exclude(history: &[Event], at_rest: &Files) -> Result<(), St
     }
 }
 
+/// Rule 7: programs of one mount never conflict, so the logs have each appended line once. It holds while nothing is killed.
+pub(crate) fn logs_are_complete(history: &[Event], at_rest: &Files) -> Result<(), String> {
+    let logs = || at_rest.iter().filter(|(path, _)| path.starts_with(LOG));
+    if let Some((copy, _)) = logs().find(|(path, _)| is_conflict_copy(path)) {
+        return Err(format!("programs of one mount have made {copy}"));
+    }
+    for event in history {
+        if let (Call::Append(line), Outcome::Done) = (&event.call, &event.outcome) {
+            let count: usize = logs().map(|(_, text)| text.matches(line).count()).sum();
+            if count != 1 {
+                return Err(format!("the logs have a line {count} times: {event}"));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Rule 8: at most one exclusive create or `mkdir` of a name succeeds. Only another machine can make its `close` the loser.
+pub(crate) fn names_have_one_winner(history: &[Event]) -> Result<(), String> {
+    let mut rivals = BTreeMap::<_, Vec<_>>::new();
+    for event in history {
+        let name = match &event.call {
+            Call::Create(file, _) => file.name.as_str(),
+            Call::MakeDir(name) if name.starts_with(ONCE) => *name,
+            _ => continue,
+        };
+        rivals.entry(name).or_default().push(event);
+    }
+    for (name, events) in rivals {
+        let has_outsider = events.iter().any(|it| it.caller == Caller::Outside);
+        let has_won = |event: &&&Event| match event.outcome {
+            Outcome::Done => true,
+            Outcome::Unknown(Code::Stale, _) => !has_outsider,
+            _ => false,
+        };
+        if events.iter().filter(has_won).count() > 1 {
+            return Err(format!("several callers have got the name {name}"));
+        }
+    }
+    Ok(())
+}
+
+/// Rule 9: no call fails, other than for the state of its names or with a conflict. It holds while nothing is killed or faulty.
+pub(crate) fn none_fails(history: &[Event], mode: Mode) -> Result<(), String> {
+    // In scratch, another node may remove the directory of an open file.
+    let is_expected = |code| code == Code::Stale || (code, mode) == (Code::NotFound, Mode::Scratch);
+    let has_failed =
+        |it: &&Event| matches!(it.outcome, Outcome::Unknown(code, _) if !is_expected(code));
+    match history.iter().find(has_failed) {
+        Some(event) => Err(format!("a call fails without a cause: {event}")),
+        None => Ok(()),
+    }
+}
+
+/// Rule 10: each conflict copy is among the `problems`, which are paths. It holds while the leader stays.
+pub(crate) fn conflicts_are_reported(at_rest: &Files, problems: &[&str]) -> Result<(), String> {
+    let is_hidden = |path: &&String| is_conflict_copy(path) && !problems.contains(&path.as_str());
+    match at_rest.keys().find(is_hidden) {
+        Some(copy) => Err(format!("no problem names {copy}")),
+        None => Ok(()),
+    }
+}
+
+fn is_conflict_copy(path: &str) -> bool {
+    path.contains(".conflict-")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::program::File;
 
     fn file(name: &str) -> File {
-        File {
-            dir: None,
-            name: name.to_owned(),
-        }
+        File::at_top(name)
     }
 
     fn write(name: &str, text: &str) -> Call {

@@ -8,8 +8,9 @@ use crate::{
 };
 use forebay_config::{MasterConfig, WorkerConfig};
 use forebay_master::Master;
+use forebay_proto::v1::ProblemsRequest;
 use forebay_rpc::Dialer;
-use forebay_types::{Address, MountSpec};
+use forebay_types::{Address, Code, MountSpec};
 use forebay_vfs::{NodeWorker, Vfs};
 use forebay_worker::Worker;
 use prometheus_client::registry::Registry;
@@ -151,7 +152,7 @@ impl Node {
 
     pub(crate) async fn call(&self, top: String, call: Call) -> Outcome {
         let called = self.run(async move |kernel| kernel.call(&top, &call).await);
-        let killed = || Outcome::Unknown("the FUSE host was killed".to_owned());
+        let killed = || Outcome::Unknown(Code::Unavailable, "the FUSE host was killed".to_owned());
         called.await.unwrap_or_else(killed)
     }
 
@@ -181,6 +182,15 @@ impl Cluster {
             config,
             _dir: dir,
         }
+    }
+
+    /// The paths that `forebay fs problems` lists.
+    pub(crate) async fn problems(&self) -> Vec<String> {
+        let master = forebay_client::Master::new(&Dialer::new(), &self.nodes[0].master);
+        let answer = master.admin().problems(ProblemsRequest::default()).await;
+        let problems = answer.unwrap().into_inner().problems.into_iter();
+        let path = |key| String::from_utf8(Vec::from(key)).unwrap();
+        problems.map(|it| path(it.key)).collect()
     }
 
     pub(crate) async fn stop(mut self) {

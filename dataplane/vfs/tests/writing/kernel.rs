@@ -2,7 +2,8 @@
 
 use crate::{
     checker::{Files, Outcome},
-    program::{COUNTER, Call, File},
+    program::{COUNTER, Call, File, LOG},
+    replaced_directories::ReplacedDirectories,
 };
 use async_trait::async_trait;
 use forebay_client::{Error, LockSession, Result};
@@ -36,7 +37,13 @@ pub(crate) struct Kernel {
     directories: Locks<Ino>,
     /// `s_vfs_rename_mutex`: held by each rename from one directory to another.
     renaming: tokio::sync::Mutex<()>,
+    /// `i_rwsem` of each file, which an append holds.
+    appending: Locks<DraftId>,
     nodes: Mutex<Nodes>,
+    /// The directories, with their generations, that have `S_DEAD`. Linux keeps such an inode while a program uses it.
+    dead: Mutex<BTreeSet<(Ino, u64)>>,
+    /// The part of the FUSE host that gives directories their generations.
+    replaced: ReplacedDirectories,
 }
 
 /// The numbers by which the kernel knows files. One stays with its file while that gets new inodes.
@@ -103,7 +110,10 @@ impl Kernel {
             volume: Volume::new(Arc::new(vfs), Some(session), Some(kernel.clone())),
             directories: Locks::default(),
             renaming: tokio::sync::Mutex::default(),
+            appending: Locks::default(),
             nodes: Mutex::default(),
+            dead: Mutex::default(),
+            replaced: ReplacedDirectories::default(),
         })
     }
 
@@ -121,11 +131,16 @@ impl Kernel {
                     let (_, writer) = self
                         .open(&self.place(top, file).await?, Start::Empty)
                         .await?;
-                    let written = write(writer, text, *open_for, *syncs).await;
-                    return Ok(written
-                        .map_or_else(|error| Outcome::from_doubt(&error), |()| Outcome::Done));
+                    return Ok(closed(write(writer, text, *open_for, *syncs).await));
                 }
                 Call::Count => return self.count(top).await,
+                Call::Append(line) => return self.append(top, line).await,
+                Call::Create(file, open_for) => {
+                    let writer = self
+                        .create_exclusively(self.place(top, file).await?)
+                        .await?;
+                    return Ok(closed(write(writer, "", *open_for, false).await));
+                }
                 Call::Read(file) | Call::ReadElsewhere(file) => {
                     let text = self.read(&self.place(top, file).await?).await?;
                     return Ok(Outcome::Read(text));
@@ -155,6 +170,14 @@ impl Kernel {
         while let Some((prefix, dir)) = dirs.pop() {
             for Listed { name, attr, .. } in self.list(dir).await? {
                 if attr.kind == FileKind::Directory {
+                    if self
+                        .dead
+                        .lock()
+                        .contains(&self.show(&(dir, name.clone()), attr.ino))
+                    {
+                        let text = format!("the kernel takes {prefix}{name} for removed");
+                        return Err(Error::new(Code::Internal, text));
+                    }
                     dirs.push((format!("{prefix}{name}/"), attr.ino));
                 } else {
                     files.insert(format!("{prefix}{name}"), self.read(&(dir, name)).await?);
@@ -167,10 +190,48 @@ impl Kernel {
     pub(crate) async fn make_dir(&self, parent: Ino, dir: &str) -> Result<Ino> {
         let _parent = self.directories.take(parent).await;
         let place = (parent, name(dir));
-        if self.find(&place).await?.is_some() {
-            return Err(Error::new(Code::AlreadyExists, "file exists"));
-        }
+        self.require_free(&place).await?;
         Ok(self.volume.create_dir(place, ACCESS).await?.ino)
+    }
+
+    async fn create_exclusively(&self, place: Place) -> Result<Writer> {
+        let _parent = self.directories.take(place.0).await;
+        self.require_free(&place).await?;
+        Ok(self.create(place, true).await?.1)
+    }
+
+    async fn create(&self, (dir, name): Place, is_exclusive: bool) -> Result<(DraftId, Writer)> {
+        let new = NewFile {
+            dir,
+            name: Some(name),
+            access: ACCESS,
+            special: None,
+            is_exclusive,
+        };
+        let node = self.nodes.lock().allocate();
+        Ok((node, self.volume.create(node, new).await?))
+    }
+
+    async fn require_free(&self, place: &Place) -> Result<()> {
+        match self.find(place).await? {
+            Some(_) => Err(Error::new(Code::AlreadyExists, "file exists")),
+            None => Ok(()),
+        }
+    }
+
+    /// The inode that the kernel gets for a directory.
+    fn show(&self, place: &Place, dir: Ino) -> (Ino, u64) {
+        (dir, self.replaced.show(entry_of(place), dir))
+    }
+
+    /// As [`Kernel::find`], with the kernel's inode if the name is that of a directory.
+    async fn find_inode(&self, place: &Place) -> Result<(Option<Entry>, Option<(Ino, u64)>)> {
+        let found = self.find(place).await?;
+        let dir = found.filter(|it| it.attr.kind == FileKind::Directory);
+        if dir.is_none() {
+            self.replaced.forget(entry_of(place));
+        }
+        Ok((found, dir.map(|it| self.show(place, it.attr.ino))))
     }
 
     /// The caller has the lock of the directory.
@@ -244,6 +305,16 @@ impl Kernel {
             .map_or_else(|error| Outcome::from_doubt(&error), Outcome::Counted))
     }
 
+    async fn append(&self, top: Ino, line: &str) -> Result<Outcome> {
+        let (node, writer) = self.open(&(top, name(LOG)), Start::Fetched).await?;
+        let appended = {
+            let _alone = self.appending.take(node).await;
+            writer.write(writer.size().unwrap(), line.as_bytes()).await
+        };
+        let saved = write(writer, "", Duration::ZERO, false).await;
+        Ok(closed(appended.and(saved)))
+    }
+
     async fn open(&self, place: &Place, start: Start) -> Result<(DraftId, Writer)> {
         again_if_stale(|| self.try_open(place, start)).await
     }
@@ -251,18 +322,13 @@ impl Kernel {
     async fn try_open(&self, place: &Place, start: Start) -> Result<(DraftId, Writer)> {
         let dir = self.directories.take(place.0).await;
         let Some(entry) = self.find(place).await? else {
-            let new = NewFile {
-                dir: place.0,
-                name: Some(place.1.clone()),
-                access: ACCESS,
-                special: None,
-                is_exclusive: false,
-            };
-            let node = self.nodes.lock().allocate();
-            return Ok((node, self.volume.create(node, new).await?));
+            return self.create(place.clone(), false).await;
         };
-        drop(dir);
         let node = self.nodes.lock().of(&entry);
+        drop(dir);
+        // The `open` is a request of its own.
+        tokio::task::yield_now().await;
+        let _name_stays = self.volume.keep_name(place.clone()).await;
         let find = || self.nodes.lock().inodes.get(&node).copied();
         let edit = self.volume.edit(node, find, start, None, |record| {
             record.place.as_ref() == Some(place)
@@ -289,12 +355,17 @@ impl Kernel {
 
     async fn remove(&self, place: Place) -> Result<()> {
         let _parent = self.directories.take(place.0).await;
-        let entry = self.find(&place).await?.ok_or_else(missing)?;
-        if entry.attr.kind != FileKind::Directory {
+        let (found, dir) = self.find_inode(&place).await?;
+        found.ok_or_else(missing)?;
+        let Some(victim) = dir else {
+            let _no_opening = self.volume.take_name(&place).await;
             return self.volume.remove(place, None).await;
-        }
-        let _victim = self.directories.take(entry.attr.ino).await;
-        self.volume.remove_dir(place).await
+        };
+        let _victim = self.directories.take(victim.0).await;
+        self.volume.remove_dir(place.clone()).await?;
+        self.replaced.remove(entry_of(&place));
+        self.dead.lock().insert(victim);
+        Ok(())
     }
 
     async fn rename(&self, from: Place, to: Place) -> Result<()> {
@@ -307,17 +378,30 @@ impl Kernel {
         for dir in BTreeSet::from([from.0, to.0]) {
             locks.push(self.directories.take(dir).await);
         }
-        self.find(&from).await?.ok_or_else(missing)?;
+        self.find_inode(&from).await?.0.ok_or_else(missing)?;
         if from == to {
             return Ok(());
         }
-        if let Some(Entry { attr, .. }) = self.find(&to).await?
-            && attr.kind == FileKind::Directory
-        {
-            locks.push(self.directories.take(attr.ino).await);
+        let (_, victim) = self.find_inode(&to).await?;
+        if let Some((dir, _)) = victim {
+            locks.push(self.directories.take(dir).await);
         }
-        self.volume.rename(&from, &to, false, None, None).await
+        let _source = self.volume.take_name(&from).await;
+        let _target = self.volume.take_name(&to).await;
+        self.volume.rename(&from, &to, false, None, None).await?;
+        self.replaced.rename(entry_of(&from), entry_of(&to));
+        self.dead.lock().extend(victim);
+        Ok(())
     }
+}
+
+fn entry_of((dir, name): &Place) -> (Ino, &[u8]) {
+    (*dir, name.as_bytes())
+}
+
+/// The outcome of a call whose `open` has succeeded.
+fn closed(saved: Result<()>) -> Outcome {
+    saved.map_or_else(|error| Outcome::from_doubt(&error), |()| Outcome::Done)
 }
 
 async fn write(writer: Writer, text: &str, open_for: Duration, syncs: bool) -> Result<()> {

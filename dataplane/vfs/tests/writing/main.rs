@@ -7,6 +7,9 @@ mod cluster;
 mod kernel;
 mod process;
 mod program;
+#[expect(dead_code, reason = "no program exchanges names")]
+#[path = "../../../fuse/src/fs/replaced_directories.rs"]
+mod replaced_directories;
 mod round;
 mod store;
 

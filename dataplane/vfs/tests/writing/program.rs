@@ -34,6 +34,10 @@ const CROWDED: Shape = Shape {
 pub(crate) const PRIVATE: &str = "private";
 /// The file that programs of both nodes lock. It starts the names of its conflict copies, too.
 pub(crate) const COUNTER: &str = "counter";
+/// The file to which programs of one node append while they rotate it. It starts its later names, too.
+pub(crate) const LOG: &str = "log";
+/// Starts the names that everybody tries to create exclusively, and that nobody removes.
+pub(crate) const ONCE: &str = "once";
 pub(crate) const DIRECTORIES: [&str; 3] = ["p", "q", "r"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +75,13 @@ pub(crate) struct File {
 }
 
 impl File {
+    pub(crate) fn at_top(name: &str) -> File {
+        File {
+            dir: None,
+            name: name.to_owned(),
+        }
+    }
+
     pub(crate) fn is_private(&self) -> bool {
         self.name.starts_with(PRIVATE)
     }
@@ -100,6 +111,10 @@ pub(crate) enum Call {
     ReadElsewhere(File),
     /// Opens or creates the [`COUNTER`], locks it, appends a byte, unlocks it and closes it a moment later.
     Count,
+    /// Opens or creates the [`LOG`], and appends a line that no other call appends.
+    Append(String),
+    /// Creates an empty file with `O_EXCL`, and closes it after a while.
+    Create(File, Duration),
     Remove(File),
     Rename(File, File),
     List(&'static str),
@@ -147,11 +162,14 @@ impl Round {
             faults: (rng.u8(..3) == 0).then(|| rng.u64(..)),
             programs: (0..shape.programs)
                 .map(|number| {
-                    let counters = (0..2).filter(|_| number % 8 == 0).map(counter);
-                    program(rng, mode, shape)
-                        .into_iter()
-                        .chain(counters)
-                        .collect()
+                    let mut threads = program(rng, mode, shape);
+                    match number % 8 {
+                        0 => threads.extend((0..2).map(counter)),
+                        2 => threads.extend(rivals(rng, mode)),
+                        4 => threads.extend(loggers(rng)),
+                        _ => {}
+                    }
+                    threads
                 })
                 .collect(),
         }
@@ -163,6 +181,60 @@ fn counter(node: usize) -> Thread {
         caller: Caller::Node(node),
         calls: vec![(Duration::ZERO, Call::Count); 4],
     }
+}
+
+/// Threads that all want the same names. With `through`, one of them is another machine.
+fn rivals(rng: &mut Rng, mode: Mode) -> Vec<Thread> {
+    let mut callers = vec![Caller::Node(0), Caller::Node(1)];
+    callers.extend((mode == Mode::Through).then_some(Caller::Outside));
+    let thread = |caller| {
+        let mut moment = || Duration::from_millis(rng.u64(..200));
+        let mut calls = vec![
+            (moment(), Call::Create(File::at_top("once.file"), moment())),
+            (moment(), Call::MakeDir("once.dir")),
+        ];
+        match caller {
+            Caller::Node(0) => {
+                calls.push((moment(), Call::Create(File::at_top("once.any"), moment())))
+            }
+            Caller::Node(_) => calls.push((moment(), Call::MakeDir("once.any"))),
+            // A bucket can have a file and a directory of one name.
+            Caller::Outside => {}
+        }
+        rng.shuffle(&mut calls);
+        // The winner of the directory claims all of it for a moment.
+        let mut inside = ["once.a", "once.b", "once.c"].map(|name| File {
+            dir: Some("once.dir"),
+            name: name.to_owned(),
+        });
+        rng.shuffle(&mut inside);
+        let made = calls
+            .iter()
+            .position(|it| matches!(it.1, Call::MakeDir("once.dir")));
+        for file in inside.into_iter().filter(|_| caller != Caller::Outside) {
+            let create = Call::Create(file, Duration::from_millis(rng.u64(..200)));
+            calls.insert(made.unwrap() + 1, (Duration::ZERO, create));
+        }
+        Thread { caller, calls }
+    };
+    callers.into_iter().map(thread).collect()
+}
+
+/// Two threads of one node append to the log, and a third one rotates it.
+fn loggers(rng: &mut Rng) -> [Thread; 3] {
+    let caller = Caller::Node(rng.usize(..2));
+    let mut thread = |call: &dyn Fn(usize) -> Call| Thread {
+        caller,
+        calls: (0..4)
+            .map(|turn| (Duration::from_millis(rng.u64(..50)), call(turn)))
+            .collect(),
+    };
+    let rotated = |turn| File::at_top(&format!("{LOG}.{turn}"));
+    [
+        thread(&|turn| Call::Append(format!("a{turn}\n"))),
+        thread(&|turn| Call::Append(format!("b{turn}\n"))),
+        thread(&|turn| Call::Rename(File::at_top(LOG), rotated(turn))),
+    ]
 }
 
 fn program(rng: &mut Rng, mode: Mode, shape: Shape) -> Vec<Thread> {
@@ -279,10 +351,7 @@ impl Author {
     }
 
     fn private(&mut self) -> File {
-        File {
-            dir: None,
-            name: format!("{PRIVATE}{}.{}", self.number, self.rng.u8(..2)),
-        }
+        File::at_top(&format!("{PRIVATE}{}.{}", self.number, self.rng.u8(..2)))
     }
 
     fn fresh(&mut self) -> File {

@@ -3,7 +3,7 @@
 use crate::{
     checker::{self, Event, Files, Outcome},
     cluster::{Cluster, Node},
-    program::{Call, Caller, DIRECTORIES, Mode, Round, Thread},
+    program::{Call, Caller, DIRECTORIES, Mode, Round, Thread, Victim},
     store::Store,
 };
 use forebay_client::master::LONG_LIMIT;
@@ -83,11 +83,23 @@ async fn check(run: &Run) -> Vec<String> {
         return vec!["files stay dirty".to_owned()];
     }
     let at_rest = join_all(programs.map(|it| run.files_at_rest(top_of(it)))).await;
+    let problems = run.cluster.problems().await;
+    let victim = run.round.victim.map(|(victim, _)| victim);
     judge(&|program, history| {
         let at_rest = at_rest[program].as_ref()?;
         checker::all_are_whole(history, at_rest)?;
         checker::none_is_lost(history, at_rest)?;
-        if run.round.victim.is_none() {
+        checker::names_have_one_winner(history)?;
+        if victim != Some(Victim::Leader) {
+            let top = top_of(program) + "/";
+            let own = problems.iter().filter_map(|path| path.strip_prefix(&top));
+            checker::conflicts_are_reported(at_rest, &own.collect::<Vec<_>>())?;
+        }
+        if victim.is_none() && run.round.faults.is_none() {
+            checker::none_fails(history, run.round.mode)?;
+        }
+        if victim.is_none() {
+            checker::logs_are_complete(history, at_rest)?;
             checker::private_files_are_exact(history, at_rest)?;
             checker::locks_exclude(history, at_rest)?;
         }
@@ -159,6 +171,12 @@ impl Run {
             (Caller::Node(node), _) => self.cluster.nodes[node].call(top, call.clone()).await,
             (Caller::Outside, Call::Write { file, text, .. }) => {
                 self.store.put(&format!("{top}/{file:?}"), text).await
+            }
+            (Caller::Outside, Call::Create(file, _)) => {
+                self.store.create(&format!("{top}/{file:?}")).await
+            }
+            (Caller::Outside, Call::MakeDir(name)) => {
+                self.store.create(&format!("{top}/{name}/")).await
             }
             (Caller::Outside, _) => unreachable!("it only writes"),
         }

@@ -6,7 +6,7 @@ use crate::{
 };
 use fastrand::Rng;
 use forebay_testkit::s3::{Backend as _, Effect, Fault, Memory, Op, Query, S3Server};
-use forebay_types::{MountSpec, SyncPolicy};
+use forebay_types::{Code, MountSpec, SyncPolicy};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -73,8 +73,17 @@ impl Store {
 
     /// Uploads an object without a condition.
     pub(crate) async fn put(&self, key: &str, text: &str) -> Outcome {
+        self.send(key, "", text).await
+    }
+
+    /// Creates an empty object unless its key has one, as another machine with `through` does.
+    pub(crate) async fn create(&self, key: &str) -> Outcome {
+        self.send(key, "If-None-Match: *\r\n", "").await
+    }
+
+    async fn send(&self, key: &str, headers: &str, text: &str) -> Outcome {
         let request = format!(
-            "PUT /{BUCKET}/{key} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{text}",
+            "PUT /{BUCKET}/{key} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{headers}Content-Length: {}\r\n\r\n{text}",
             text.len()
         );
         let mut stream = TcpStream::connect(self.server.address()).await.unwrap();
@@ -83,7 +92,8 @@ impl Store {
         stream.read_to_string(&mut answer).await.unwrap();
         match answer.lines().next().unwrap() {
             "HTTP/1.1 200 OK" => Outcome::Done,
-            failure => Outcome::Unknown(failure.to_owned()),
+            "HTTP/1.1 412 Precondition Failed" => Outcome::Refused(Code::AlreadyExists),
+            failure => Outcome::Unknown(Code::Unavailable, failure.to_owned()),
         }
     }
 
