@@ -74,6 +74,10 @@ define bench.everyday.run
 $(MEASURE) $(S3_PYTHON) -B -m everyday $(SELECTION)
 endef
 
+#: sharing         warm reads beside a writer on another node, and SQLite; ROWS, SCALE
+bench.sharing.needs = $(FOR_PYTHON) tool-s3-clients
+bench.sharing.run = $(MEASURE) $(S3_PYTHON) -B -m sharing $(SELECTION)
+
 #: training        how busy simulated accelerators stay; ROWS, SCALE, BENCH=--gigabytes=4
 bench.training.needs = $(FOR_PYTHON) tool-rclone training-env
 bench.training.run = $(MEASURE) $(TRAINING_ENV)/bin/python -B -m training $(SELECTION)
