@@ -1,6 +1,6 @@
 //! The promises of `SEMANTICS.md`, as rules for the history of one program. Pure.
 
-use crate::program::{COUNTER, Call, Caller, LOG, Mode, ONCE, PRIVATE};
+use crate::program::{COUNTER, Call, Caller, LOG, Mode, ONCE, OWN, PRIVATE};
 use forebay_client::Error;
 use forebay_types::Code;
 use std::{
@@ -204,11 +204,19 @@ pub(crate) fn locks_exclude(history: &[Event], at_rest: &Files) -> Result<(), St
     }
 }
 
-/// Rule 7: programs of one mount never conflict, so the logs have each appended line once. It holds while nothing is killed.
-pub(crate) fn logs_are_complete(history: &[Event], at_rest: &Files) -> Result<(), String> {
+/// Rule 7: programs of one mount never conflict, so their files and each line of their logs exist once. It holds while nothing is
+/// killed.
+pub(crate) fn no_mount_conflicts_with_itself(
+    history: &[Event],
+    at_rest: &Files,
+) -> Result<(), String> {
     let logs = || at_rest.iter().filter(|(path, _)| path.starts_with(LOG));
-    if let Some((copy, _)) = logs().find(|(path, _)| is_conflict_copy(path)) {
-        return Err(format!("programs of one mount have made {copy}"));
+    let own = at_rest.iter().filter(|(path, _)| path.contains(OWN));
+    let mut texts = BTreeSet::new();
+    for (path, text) in logs().chain(own) {
+        if is_conflict_copy(path) || !text.is_empty() && !texts.insert(text) {
+            return Err(format!("programs of one mount have made the copy {path}"));
+        }
     }
     for event in history {
         if let (Call::Append(line), Outcome::Done) = (&event.call, &event.outcome) {

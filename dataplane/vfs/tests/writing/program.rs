@@ -32,6 +32,8 @@ const CROWDED: Shape = Shape {
 
 /// Starts the paths that only one thread uses, and that no rename of a directory changes.
 pub(crate) const PRIVATE: &str = "private";
+/// Starts the names in directories that only one thread uses.
+pub(crate) const OWN: &str = "own";
 /// The file that programs of both nodes lock. It starts the names of its conflict copies, too.
 pub(crate) const COUNTER: &str = "counter";
 /// The file to which programs of one node append while they rotate it. It starts its later names, too.
@@ -167,6 +169,7 @@ impl Round {
                         0 => threads.extend((0..2).map(counter)),
                         2 => threads.extend(rivals(rng, mode)),
                         4 => threads.extend(loggers(rng)),
+                        6 => threads.extend(movers(rng)),
                         _ => {}
                     }
                     threads
@@ -235,6 +238,31 @@ fn loggers(rng: &mut Rng) -> [Thread; 3] {
         thread(&|turn| Call::Append(format!("b{turn}\n"))),
         thread(&|turn| Call::Rename(File::at_top(LOG), rotated(turn))),
     ]
+}
+
+/// One node writes files in a directory and renames it, and the other one renames it back.
+fn movers(rng: &mut Rng) -> [Thread; 3] {
+    let mut moment = || Duration::from_millis(rng.u64(..300));
+    let mut writes = vec![(Duration::ZERO, Call::MakeDir("here"))];
+    for turn in 0..4 {
+        let write = Call::Write {
+            file: File {
+                dir: Some("here"),
+                name: format!("{OWN}.{turn}"),
+            },
+            text: format!("m.{turn:03}"),
+            open_for: moment(),
+            syncs: false,
+        };
+        writes.push((Duration::ZERO, write));
+    }
+    let away = [(); 4].map(|()| (moment(), Call::RenameDir("here", "there")));
+    // Tried so often that it follows at once.
+    let back = (Duration::from_millis(20), Call::RenameDir("there", "here"));
+    [(0, writes), (0, away.into()), (1, vec![back; 32])].map(|(node, calls)| Thread {
+        caller: Caller::Node(node),
+        calls,
+    })
 }
 
 fn program(rng: &mut Rng, mode: Mode, shape: Shape) -> Vec<Thread> {
@@ -357,7 +385,7 @@ impl Author {
     fn fresh(&mut self) -> File {
         let file = File {
             dir: Some(self.dir()),
-            name: format!("own{}", self.unique()),
+            name: format!("{OWN}{}", self.unique()),
         };
         self.own.push(file.clone());
         file

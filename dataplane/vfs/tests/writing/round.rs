@@ -99,7 +99,7 @@ async fn check(run: &Run) -> Vec<String> {
             checker::none_fails(history, run.round.mode)?;
         }
         if victim.is_none() {
-            checker::logs_are_complete(history, at_rest)?;
+            checker::no_mount_conflicts_with_itself(history, at_rest)?;
             checker::private_files_are_exact(history, at_rest)?;
             checker::locks_exclude(history, at_rest)?;
         }
