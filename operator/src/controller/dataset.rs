@@ -134,6 +134,7 @@ impl DatasetController {
                     faults: &faults,
                     usage: &view.usage,
                     nodes: &nodes,
+                    has_loss: view.loss.is_some(),
                 },
                 Some(view) => Masters::NoLeader {
                     since: view.leaderless_since.unwrap_or(view.seen),

@@ -274,11 +274,12 @@ impl View {
         changed.map(|(name, _)| name).chain(gone).cloned().collect()
     }
 
-    /// Whether leader, workers or warm-ups have become available or unavailable since `other`.
+    /// Whether leader, metadata, workers or warm-ups have become available or unavailable since `other`.
     pub fn availability_changed(&self, other: &View) -> bool {
         let state = |view: &View| {
             (
                 view.quorum.is_some(),
+                view.loss.is_some(),
                 view.caches(),
                 std::mem::discriminant(&view.warmups),
             )

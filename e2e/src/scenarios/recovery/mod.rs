@@ -181,7 +181,9 @@ pub(super) fn of_one(trial: &Trial) -> anyhow::Result<String> {
     );
     cut("-D")?;
     let empty = cluster.heals(&load, "started empty", "666", since)?;
+    trial.degraded(cluster.name, "MetadataLost")?;
     cluster.release()?;
+    trial.degraded(cluster.name, "Healthy")?;
 
     load.shell("chmod 600 /data/0/0")?;
     cluster.set_password(bucket::PASSWORD)?;

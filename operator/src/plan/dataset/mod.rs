@@ -108,6 +108,8 @@ pub enum Masters<'a> {
         usage: &'a BTreeMap<String, MountUsage>,
         /// The nodes of workers that cache files of the Dataset.
         nodes: &'a BTreeMap<u64, String>,
+        /// Whether they have lost metadata, and no person has acknowledged that.
+        has_loss: bool,
     },
 }
 
@@ -316,6 +318,7 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
             faults,
             usage,
             nodes,
+            has_loss,
         } => {
             mounts(observed, cluster, &mut plan, table, faults, fit);
             revision::amend(&mut plan.findings, dataset, table, usage);
@@ -342,7 +345,8 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
                         Reason::ConflictCopies,
                         status::conflict_copies(dataset, usage)?,
                     ))
-                });
+                })
+                .or_else(|| lost_modes(dataset).filter(|_| has_loss));
             let finding = trouble
                 .map(|(reason, message)| Finding::yes(DEGRADED, reason, message))
                 .or_else(|| {
@@ -373,6 +377,16 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
         }
     }
     plan
+}
+
+/// What a loss of metadata means to the users of a Dataset, who may be unable to see its cluster.
+fn lost_modes(dataset: &Dataset) -> Option<(Reason, String)> {
+    dataset.spec.write.as_ref()?;
+    let message = format!(
+        "CacheCluster {} has lost metadata, so private files may now be open to all users of their volume: set their modes and owners again",
+        cluster_of(dataset)
+    );
+    Some((Reason::MetadataLost, message))
 }
 
 /// The reason of the cluster's condition Ready, if it has one.

@@ -289,3 +289,18 @@ fn volumes_are_closed_while_their_namespace_has_no_access() {
     case.cluster = Some(cluster("other", &[]));
     assert_eq!(closed(&case), [true, true]);
 }
+
+#[test]
+fn a_writable_dataset_reports_that_its_modes_were_lost() {
+    let degraded = |case: &Case| case.plan().findings[2].reason;
+    let mut case = Case {
+        has_loss: true,
+        is_used: true,
+        ..Case::default()
+    };
+    assert_eq!(degraded(&case), Reason::Healthy);
+    case.dataset.spec.write = serde_json::from_value(json!({"mode": "through"})).unwrap();
+    assert_eq!(degraded(&case), Reason::MetadataLost);
+    case.has_loss = false;
+    assert_eq!(degraded(&case), Reason::Healthy);
+}

@@ -128,6 +128,7 @@ struct Case {
     table: Option<Table>,
     leaderless_since: i64,
     workers: usize,
+    has_loss: bool,
     faults: BTreeMap<String, Fault>,
     usage: BTreeMap<String, MountUsage>,
     secrets: BTreeMap<String, Secret>,
@@ -149,6 +150,7 @@ impl Default for Case {
             table: Some([("/ns/d".to_owned(), row("s3://b", "k"))].into()),
             leaderless_since: 0,
             workers: 1,
+            has_loss: false,
             faults: BTreeMap::new(),
             usage: BTreeMap::new(),
             secrets: [("s".to_owned(), Secret::Present(credentials("k")))].into(),
@@ -177,6 +179,7 @@ impl Case {
                     faults: &self.faults,
                     usage: &self.usage,
                     nodes: &nodes,
+                    has_loss: self.has_loss,
                 },
                 None => Masters::NoLeader {
                     since: at(self.leaderless_since),
