@@ -103,6 +103,11 @@ impl NodeHost {
         Arc::new(move || volumes.declined())
     }
 
+    /// Whether it serves a volume.
+    pub fn has_volumes(&self) -> bool {
+        self.volumes.any()
+    }
+
     /// Whether the volumes wait for a successor when this process ends.
     pub fn outlives_process(&self) -> bool {
         self.volumes.context().keeper.is_some()
