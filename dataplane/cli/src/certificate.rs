@@ -93,6 +93,15 @@ pub(crate) fn last_owner(tls: &TlsConfig) -> Option<String> {
     principal.cluster().map(str::to_owned)
 }
 
+/// Deletes a certificate that the operator has issued, with its key. Files that a person has provided stay.
+pub(crate) fn discard(tls: &TlsConfig) {
+    if tls.issuer.is_some()
+        && let Err(error) = Files(tls.dir.clone()).remove()
+    {
+        tracing::warn!(dir = %tls.dir.display(), %error, "cannot delete the key of this process");
+    }
+}
+
 /// Shows a valid certificate as long as there is one.
 async fn keep(tls: TlsConfig, host: String, identity: Arc<Identity>) -> Renamed {
     let files = Files(tls.dir);
@@ -287,6 +296,16 @@ impl Files {
             key: read(Self::KEY)?,
             authorities: read(Self::AUTHORITIES)?,
         })
+    }
+
+    fn remove(&self) -> io::Result<()> {
+        for name in [Self::KEY, Self::CHAIN, Self::AUTHORITIES, Self::ACCOUNT] {
+            match fs::remove_file(self.0.join(name)) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     /// For the owner alone. What a crash leaves half written is no valid certificate, and requested again.

@@ -186,6 +186,10 @@ pub(crate) async fn node(file: &Path) -> Result<(), Failure> {
         () = host.may_end() => {}
         () = stop.wait() => tracing::warn!("second signal received, exiting immediately"),
     }
+    // Only a successor with volumes must start without the operator. After an uninstall, nobody else would delete the key.
+    if let Some(tls) = config.tls.as_ref().filter(|_| !host.has_volumes()) {
+        certificate::discard(tls);
+    }
     if host.outlives_process() {
         // A clean shutdown would answer pending requests with errors. The successor answers them
         // instead.

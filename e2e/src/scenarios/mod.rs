@@ -213,7 +213,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "reinstall",
-        claim: "all pods of forebay-system deleted together while pods read: no read error",
+        claim: "all pods of forebay-system deleted together while pods read: no read error; their end leaves no key",
         shares: false,
         run: reinstall::run,
     },

@@ -529,7 +529,7 @@ data:
     # Half of what the container may have.
     memory = {{ toJson .Values.node.fuse.memory }}
     [tls]
-    # Gone with the next start of the node, and requested again.
+    # Deleted when the FUSE host ends without volumes, and with the next start of the node.
     dir = "/run/forebay/tls"
     [tls.issuer]
     address = "forebay-certificates:7303"
