@@ -96,7 +96,7 @@ pub struct WorkerGroupStatus {
 pub struct DrainStatus {
     /// Name of the node.
     pub node: String,
-    /// Whether other workers have all its files, so that it can be removed without reads from the under stores.
+    /// Whether the node may be removed: other workers have all its files, and the masters keep a majority without it.
     pub complete: bool,
     /// Number of cached files.
     pub files: u64,
@@ -106,7 +106,7 @@ pub struct DrainStatus {
     pub bytes: u64,
     /// Bytes that other workers have.
     pub copied_bytes: u64,
-    /// Why files cannot be copied, and what to do.
+    /// What keeps the drain from completing, and what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }

@@ -3384,9 +3384,7 @@ spec:
                       minimum: 0.0
                       type: integer
                     complete:
-                      description: >-
-                        Whether other workers have all its files, so that it can be removed without
-                        reads from the under stores.
+                      description: "Whether the node may be removed: other workers have all its files, and the masters keep a majority without it."
                       type: boolean
                     copiedBytes:
                       description: Bytes that other workers have.
@@ -3401,7 +3399,7 @@ spec:
                       minimum: 0.0
                       type: integer
                     message:
-                      description: Why files cannot be copied, and what to do.
+                      description: What keeps the drain from completing, and what to do.
                       type: string
                     node:
                       description: Name of the node.

@@ -8,15 +8,15 @@ const RESULT: &str = "rows, sum, writers: 100000 4999950000 2";
 
 pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     let kubectl = &trial.kubectl;
-    let stays = trial.bucket_node()?;
-    let leaves = trial.nodes.iter().find(|node| **node != stays);
-    let leaves = leaves.context("it needs two nodes")?;
     if let Some(cluster) = &trial.throw_away {
         cluster.python("spark-forebay:dev")?;
     }
     trial.cluster("default")?;
     kubectl.run(&["apply", "-f", "examples/intermediate.yaml"])?;
     trial.ready("default", "stage")?;
+    let stays = super::training::master_node(trial, "default")?;
+    let leaves = trial.nodes.iter().find(|node| **node != stays);
+    let leaves = leaves.context("it needs two nodes")?;
     let workers = "daemonset/default-worker-default";
     kubectl.run(&["rollout", "status", workers, "--timeout=120s"])?;
     spark(trial, "write", 2)?;

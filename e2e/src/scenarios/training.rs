@@ -102,6 +102,14 @@ fn epoch(trial: &Trial, seed: u32, files: u64, nodes: &[String]) -> anyhow::Resu
     Ok(trial.fetched(NAME)? - before)
 }
 
+/// The node of the only master of a cluster, whose drain never completes.
+pub(super) fn master_node(trial: &Trial, cluster: &str) -> anyhow::Result<String> {
+    let pod = format!("pod/{cluster}-master-1");
+    trial
+        .kubectl
+        .run(&["get", &pod, "-o=jsonpath={.spec.nodeName}"])
+}
+
 /// The other nodes need room for this, so the tiers grow first. Returns how long the drain took.
 fn drain(trial: &Trial, big: &str, files: u64) -> anyhow::Result<Duration> {
     let kubectl = &trial.kubectl;
@@ -115,7 +123,10 @@ fn drain(trial: &Trial, big: &str, files: u64) -> anyhow::Result<Duration> {
     kubectl.wait(&[CLUSTER], "condition=Progressing=False", PATIENCE)?;
 
     let readers = trial.readers(NAME, big)?;
-    let (node, others) = trial.nodes.split_last().context("no node")?;
+    let mut nodes = trial.nodes.clone();
+    let master = master_node(trial, NAME)?;
+    nodes.sort_by_key(|node| *node != master);
+    let (node, others) = nodes.split_last().context("no node")?;
     let begun = Instant::now();
     kubectl.run(&["cordon", node])?;
     let status = [

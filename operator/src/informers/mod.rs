@@ -16,11 +16,11 @@ use crate::{
         volumes::Volumes,
     },
     plan::{
-        cluster::{erase::ERASER, observed_pod::ObservedPod, worker::WORKER},
+        cluster::{drain::LeavingNode, erase::ERASER, observed_pod::ObservedPod, worker::WORKER},
         dataset::{storage_class, user_claim, volume},
         name::{
-            CLUSTER, COMPONENT, Key, MANAGED_BY, MANAGER, Names, cluster_of, instance_of,
-            labelled_dataset,
+            CLUSTER, COMPONENT, Key, MANAGED_BY, MANAGER, MASTERS_MOST, Names, cluster_of,
+            instance_of, labelled_dataset,
         },
         object::Kind,
         succession::is_leaving,
@@ -404,22 +404,38 @@ impl Informers {
         })
     }
 
-    /// The addresses of the workers of a cluster whose nodes are cordoned or about to be removed, by node.
-    pub(crate) fn leaving_workers(&self, cluster: &Names) -> BTreeMap<String, String> {
+    /// The nodes that are cordoned or about to be removed, if they have pods of a cluster or are `known`.
+    pub(crate) fn leaving_nodes(
+        &self,
+        cluster: &Names,
+        known: &BTreeSet<String>,
+    ) -> BTreeMap<String, LeavingNode> {
         if self.nodes.find(is_leaving).is_none() {
             return BTreeMap::new();
         }
-        let leaving = |pod: Arc<ObservedPod>| {
-            let node = self
-                .nodes
-                .get(&Ref::new(pod.node()?))
-                .filter(|node| is_leaving(node))?;
-            (pod.component() == WORKER).then_some((node.name_any(), pod.worker_address()?))
+        let leaves = |name: &str| {
+            self.nodes
+                .get(&Ref::new(name))
+                .is_some_and(|it| is_leaving(&it))
         };
-        self.pods_of(cluster)
-            .into_iter()
-            .filter_map(leaving)
-            .collect()
+        let mut nodes: BTreeMap<_, _> = known
+            .iter()
+            .filter(|name| leaves(name))
+            .map(|name| (name.clone(), LeavingNode::default()))
+            .collect();
+        for pod in self.pods_of(cluster) {
+            let Some(node) = pod.node().filter(|name| leaves(name)) else {
+                continue;
+            };
+            let is_pod = |id: &u64| cluster.master_pod(*id) == pod.name_any();
+            if let Some(id) = (1..=u64::from(MASTERS_MOST)).find(is_pod) {
+                nodes.entry(node.to_owned()).or_default().masters.insert(id);
+            } else if let Some(address) = pod.worker_address().filter(|_| pod.component() == WORKER)
+            {
+                nodes.entry(node.to_owned()).or_default().worker = Some(address);
+            }
+        }
+        nodes
     }
 
     /// `None` until the nodes have been listed.

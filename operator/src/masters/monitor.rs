@@ -252,6 +252,15 @@ async fn ask(
         seen: clock::now(),
         ..View::default()
     };
+    let leaving = monitor
+        .informers
+        .upgrade()
+        .map_or_default(|all| all.leaving_nodes(masters.names(), &before.master_nodes));
+    view.master_nodes = leaving
+        .iter()
+        .filter(|(name, node)| !node.masters.is_empty() || before.master_nodes.contains(*name))
+        .map(|(name, _)| name.clone())
+        .collect();
     channels.retain(|id, _| *id <= replicas);
     for id in 1..=replicas {
         if let Ok(address) = (monitor.dial)(masters.names(), id) {
@@ -287,17 +296,16 @@ async fn ask(
         }
         set_zones(monitor, masters, admin.clone(), report.get_ref()).await;
         view.set_report(report.into_inner());
-        let leaving = monitor
-            .informers
-            .upgrade()
-            .map(|all| all.leaving_workers(masters.names()));
-        let mut leaving = leaving.unwrap_or_default();
         let live = view.live_workers();
-        leaving.retain(|_, address| live.contains_key(address.as_str()));
-        let drains = leaving
-            .into_iter()
-            .map(|(node, address)| drain(admin.clone(), node, address, &before));
+        let drains = leaving.iter().filter_map(|(name, node)| {
+            let worker = node
+                .worker
+                .clone()
+                .filter(|it| live.contains_key(it.as_str()))?;
+            Some(drain(admin.clone(), name.clone(), worker, &before))
+        });
         view.drains = join_all(drains).await;
+        view.drains = drain::with_masters(&view, &leaving, masters.names());
         if with_warmups {
             match timeout(RESPONSE, admin.warmups(v1::WarmupsRequest {})).await {
                 Ok(Ok(answer)) => view.set_warmups(answer.into_inner()),

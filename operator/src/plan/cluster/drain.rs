@@ -1,8 +1,53 @@
 //! The drains of nodes in the status of a CacheCluster.
 
-use crate::plan::view::sum;
+use crate::plan::{
+    name::Names,
+    view::{View, sum},
+};
 use forebay_crds::DrainStatus;
 use forebay_proto::v1::{Job, job::State};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What a cluster has on a node that is cordoned or about to be removed.
+#[derive(Clone, Debug, Default)]
+pub struct LeavingNode {
+    /// The address of its worker.
+    pub worker: Option<String>,
+    pub masters: BTreeSet<u64>,
+}
+
+/// Adds the masters to the drains of the workers in `view`: no node may be removed whose masters the quorum needs.
+pub fn with_masters(
+    view: &View,
+    leaving: &BTreeMap<String, LeavingNode>,
+    names: &Names,
+) -> Vec<DrainStatus> {
+    let members = view.quorum.iter().flat_map(|quorum| &quorum.members);
+    let voters: Vec<u64> = members.filter(|it| it.voter).map(|it| it.id).collect();
+    let stays = |id: &&u64| {
+        view.following.contains(*id) && leaving.values().all(|node| !node.masters.contains(*id))
+    };
+    let has_majority = 2 * voters.iter().filter(stays).count() > voters.len();
+    let of_node = |(name, node): (&String, &LeavingNode)| {
+        let mut drain = match node.worker {
+            Some(_) => view.drains.iter().find(|it| it.node == *name)?.clone(),
+            None => DrainStatus {
+                node: name.clone(),
+                complete: true,
+                ..DrainStatus::default()
+            },
+        };
+        if let Some(master) = node.masters.first().filter(|_| !has_majority) {
+            drain.complete = false;
+            drain.message = Some(format!(
+                "the masters have no majority without pod {}: delete it to move it to another node; if its volume cannot move, first run 3 masters, with 2 on nodes that stay",
+                names.master_pod(*master)
+            ));
+        }
+        Some(drain)
+    };
+    leaving.iter().filter_map(of_node).collect()
+}
 
 /// The state of a node according to its job, or the reason why it has none.
 pub fn status(node: String, job: Result<Job, String>) -> DrainStatus {
@@ -52,7 +97,51 @@ pub fn progress(drains: &[DrainStatus]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plan::{
+        cluster::membership::{Member, Quorum},
+        name::Key,
+    };
     use forebay_proto::v1::{Failure, JobProgress};
+
+    #[test]
+    fn a_node_stays_while_the_quorum_needs_its_masters() {
+        let names = Names {
+            key: Key::new("ns", "demo"),
+            uid: String::new(),
+        };
+        let may_remove = |voters: u64, following: &[u64], leaving: &[&[u64]]| -> Vec<bool> {
+            let members = (1..=voters).map(|id| Member { id, voter: true });
+            let view = View {
+                following: following.iter().copied().collect(),
+                quorum: Some(Quorum {
+                    leader: 1,
+                    term: 1,
+                    members: members.collect(),
+                }),
+                drains: vec![DrainStatus {
+                    node: "0".to_owned(),
+                    complete: true,
+                    ..DrainStatus::default()
+                }],
+                ..View::default()
+            };
+            let nodes = leaving.iter().enumerate().map(|(n, masters)| {
+                let node = LeavingNode {
+                    worker: (n == 0).then(String::new),
+                    masters: masters.iter().copied().collect(),
+                };
+                (n.to_string(), node)
+            });
+            let drains = with_masters(&view, &nodes.collect(), &names);
+            drains.iter().map(|drain| drain.complete).collect()
+        };
+        assert_eq!(may_remove(1, &[1], &[&[1]]), [false]);
+        assert_eq!(may_remove(1, &[1], &[&[], &[1]]), [true, false]);
+        assert_eq!(may_remove(3, &[1, 2, 3], &[&[1], &[]]), [true, true]);
+        assert_eq!(may_remove(3, &[1, 2, 3], &[&[1, 2]]), [false]);
+        assert_eq!(may_remove(3, &[1, 2, 3], &[&[1], &[2]]), [false, false]);
+        assert_eq!(may_remove(3, &[1, 2], &[&[1], &[3]]), [false, false]);
+    }
 
     #[test]
     fn a_drain_is_complete_only_without_failures() {

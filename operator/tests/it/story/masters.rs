@@ -1,6 +1,6 @@
 //! Masters in number, and their volumes.
 
-use super::{CLUSTER, cluster_says, operator, settings, until};
+use super::{CLUSTER, bind, cluster_says, operator, settings, until};
 use crate::{api_server::ApiServer, master, process::port};
 use forebay_crds::CacheCluster;
 use forebay_operator::Settings;
@@ -12,7 +12,7 @@ use k8s_openapi::api::{
 use kube::Api;
 use std::sync::Arc;
 
-/// From one master to three and back: the quorum follows, and pods go last.
+/// From one master to three and back: the quorum follows, and pods go last. The node of the first may leave only meanwhile.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs kube-apiserver and forebay"]
 async fn masters_come_and_go() {
@@ -47,6 +47,15 @@ async fn masters_come_and_go() {
     };
     start(1, 1).await;
     cluster_says(&clusters, "Ready", "False", "NoNodes").await;
+    server.apply("apiVersion: v1\nkind: Node\nmetadata: {name: n1}\nspec: {unschedulable: true}\n");
+    bind(&admin, "demo-master-1").await;
+    let is_removable = |expected: bool| {
+        move |cluster: Option<&CacheCluster>| {
+            let drain = cluster.and_then(|c| c.status.as_ref()?.drains.first());
+            drain.is_some_and(|it| it.complete == expected && it.message.is_none() == expected)
+        }
+    };
+    until(&clusters, "demo", "tied to n1", is_removable(false)).await;
     let scale = |replicas: u32| {
         let patch = format!(r#"{{"spec": {{"masters": {{"replicas": {replicas}}}}}}}"#);
         server.kubectl(&[
@@ -72,6 +81,7 @@ async fn masters_come_and_go() {
         }
     };
     until(&clusters, "demo", "three that serve", ready(3)).await;
+    until(&clusters, "demo", "free of n1", is_removable(true)).await;
     scale(1);
     until(&sets, "demo-master", "one", replicas(1)).await;
     until(&clusters, "demo", "one that serves", ready(1)).await;
