@@ -16,6 +16,7 @@ pub mod observed;
 pub mod observed_pod;
 pub mod pod;
 pub mod recovery;
+mod rollout;
 pub mod scheduling;
 pub mod status;
 pub mod task;
@@ -174,7 +175,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         unmount: orphans(observed),
         findings,
         is_rolling: membership.waits.is_some()
-            || status::is_rolling_out(observed, status::is_automatic),
+            || rollout::waits_for(observed, rollout::is_automatic).is_some(),
         status,
         task,
         is_backup_due: backup.is_backup_due,

@@ -7,7 +7,7 @@ use crate::plan::{
         membership::Membership,
         observed::Observed,
         observed_pod::{ObservedPod, trouble},
-        recovery,
+        recovery, rollout,
         worker::WORKER,
     },
     condition::{DEGRADED, Finding, PROGRESSING, READY},
@@ -18,10 +18,9 @@ use crate::plan::{
 };
 use forebay_crds::{
     CacheClusterStatus, CacheClusterSummary, DrainStatus, MastersStatus, Medium, TierStatus,
-    UpdateStrategyType, UsedBy, WorkerGroup, WorkerGroupStatus,
+    UsedBy, WorkerGroupStatus,
 };
 use forebay_types::Level;
-use k8s_openapi::api::apps::v1::{DaemonSet, StatefulSet};
 use kube::ResourceExt;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -397,54 +396,11 @@ fn progressing(facts: &Facts<'_>) -> Finding {
         return Finding::yes(PROGRESSING, Reason::ChangingMasters, waits.clone());
     }
     let observed = facts.observed;
-    if is_rolling_out(observed, |_| true) {
-        Finding::yes(
-            PROGRESSING,
-            Reason::RollingOut,
-            "pods are being created or replaced",
-        )
+    if let Some(waits) = rollout::waits_for(observed, |_| true) {
+        Finding::yes(PROGRESSING, Reason::RollingOut, waits)
     } else if let Some(progress) = drain::progress(&observed.view.drains) {
         Finding::yes(PROGRESSING, Reason::Draining, progress)
     } else {
         Finding::no(PROGRESSING, Reason::Settled, "")
     }
-}
-
-/// Whether the pods of the masters, or of one of the groups that `counts`, are being created or replaced.
-pub(super) fn is_rolling_out(observed: &Observed<'_>, counts: fn(&WorkerGroup) -> bool) -> bool {
-    let has_gateway = observed.cluster.spec.gateway.is_some();
-    let mut groups = observed
-        .cluster
-        .spec
-        .workers
-        .iter()
-        .filter(|group| counts(group));
-    observed.masters.is_none_or(is_rolling_set)
-        || groups.any(|group| {
-            let set = observed.workers.get(&group.name);
-            let gateways = observed.gateway.sets.get(&group.name);
-            set.is_none_or(|set| is_rolling(set))
-                || (has_gateway && gateways.is_none_or(|set| is_rolling(set)))
-        })
-}
-
-/// Whether Kubernetes replaces the pods of a group by itself.
-pub(super) fn is_automatic(group: &WorkerGroup) -> bool {
-    group.update_strategy.as_ref().and_then(|it| it.kind) != Some(UpdateStrategyType::OnDelete)
-}
-
-fn is_rolling_set(set: &StatefulSet) -> bool {
-    let wanted = set.spec.as_ref().and_then(|spec| spec.replicas);
-    set.status.as_ref().is_none_or(|status| {
-        status.observed_generation != set.metadata.generation
-            || status.updated_replicas.unwrap_or(0) < wanted.unwrap_or(0)
-            || status.replicas != wanted.unwrap_or(0)
-    })
-}
-
-fn is_rolling(set: &DaemonSet) -> bool {
-    set.status.as_ref().is_none_or(|status| {
-        status.observed_generation != set.metadata.generation
-            || status.updated_number_scheduled.unwrap_or(0) < status.desired_number_scheduled
-    })
 }

@@ -106,6 +106,19 @@ async fn pods_that_a_quota_refuses_are_told() {
     server.apply(CLUSTER);
     let clusters: Api<CacheCluster> = Api::namespaced(server.client("admin"), "default");
     cluster_says(&clusters, "Ready", "False", "PodsRefused").await;
+    let conditions = clusters
+        .get("demo")
+        .await
+        .unwrap()
+        .status
+        .unwrap()
+        .conditions;
+    let rollout = conditions.iter().find(|it| it.type_ == "Progressing");
+    let waits = &rollout.unwrap().message;
+    assert!(
+        waits.starts_with("demo-master: its pods are refused"),
+        "{waits}"
+    );
     shutdown.finish().await;
 }
 

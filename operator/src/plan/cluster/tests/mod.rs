@@ -3,6 +3,7 @@ mod floor;
 mod gateway;
 mod losses;
 mod objects;
+mod rollouts;
 mod volumes;
 
 use super::*;
