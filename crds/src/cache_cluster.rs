@@ -107,6 +107,10 @@ pub struct CacheClusterSpec {
     /// to none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<Access>,
+    /// Serves the Datasets without `clusterRef` in the namespaces of `access` that have no CacheCluster `default` of their
+    /// own. Setting it needs the right to update CacheClusters in all namespaces. Defaults to false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_default: bool,
     /// Limits per namespace. A Dataset whose namespace has reached one has the condition `Degraded`.
     /// Defaults to none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

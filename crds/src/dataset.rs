@@ -1,7 +1,8 @@
 //! Dataset: remote data as a directory.
 
 use crate::{
-    Access, Auth, Cache, EventsStatus, Mount, MoveStatus, Percent, Quantity, RevisionStatus,
+    Access, Auth, Cache, EventsStatus, Mount, MoveStatus, ObjectRef, Percent, Quantity,
+    RevisionStatus,
 };
 use forebay_types::mount_option::{
     COPIES, DIR_MODE, FILE_MODE, LIVE, LOCKS, LOCKS_CLUSTER, LOCKS_LOCAL, READERS,
@@ -108,7 +109,7 @@ use serde::{Deserialize, Serialize};
     .message("a scratch mount cannot be used with isolated or provision: give it another Dataset"))]
 pub struct DatasetSpec {
     /// CacheCluster that caches the Dataset. Cannot be changed. Defaults to the one with the name
-    /// `default` in the namespace of the Dataset.
+    /// `default` in the namespace of the Dataset, or else to one with `isDefault` that allows this namespace.
     #[serde(default)]
     #[x_kube(validation = Rule::new("self == oldSelf").message("cannot be changed: create another Dataset"))]
     pub cluster_ref: ClusterRef,
@@ -281,6 +282,9 @@ pub struct DatasetStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+    /// The CacheCluster with `isDefault` that the Dataset has got, and keeps. Absent if `spec.clusterRef` names its cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_cluster: Option<ObjectRef>,
     /// Files in the under stores.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub under_store: Option<UnderStoreStatus>,

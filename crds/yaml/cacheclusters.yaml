@@ -243,6 +243,12 @@ spec:
                 maxLength: 512
                 minLength: 1
                 type: string
+              isDefault:
+                description: >-
+                  Serves the Datasets without `clusterRef` in the namespaces of `access` that
+                  have no CacheCluster `default` of their own. Setting it needs the right to update
+                  CacheClusters in all namespaces. Defaults to false.
+                type: boolean
               kerberos:
                 description: Kerberos identity of masters and workers, for HDFS. Defaults to none.
                 properties:

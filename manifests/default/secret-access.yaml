@@ -272,3 +272,37 @@ metadata:
 spec:
   policyName: forebay-pod-accounts
   validationActions: [Deny]
+---
+# A default CacheCluster gets the credentials of Datasets that have not named it. So the owner of one namespace cannot make
+# one, or extend it to further namespaces.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: forebay-default-cluster
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [forebay.io]
+      apiVersions: ["*"]
+      resources: [cacheclusters]
+      operations: [CREATE, UPDATE]
+  variables:
+  - name: isUnchanged
+    expression: >-
+      oldObject != null && dyn(oldObject.spec).?isDefault.orValue(false) &&
+      dyn(oldObject.spec).?access == dyn(object.spec).?access
+  validations:
+  - expression: >-
+      !dyn(object.spec).?isDefault.orValue(false) || variables.isUnchanged ||
+      authorizer.group('forebay.io').resource('cacheclusters').check('update').allowed()
+    message: to set isDefault, or to change access of a default CacheCluster, you must be allowed to update CacheClusters in all namespaces
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: forebay-default-cluster
+spec:
+  policyName: forebay-default-cluster
+  validationActions: [Deny]

@@ -98,6 +98,10 @@ fn a_dataset() {
         last_sync_time: Some(time()),
     };
     let mut status = DatasetStatus {
+        default_cluster: Some(ObjectRef {
+            namespace: "cache".to_owned(),
+            name: "shared".to_owned(),
+        }),
         events: vec![forebay_crds::EventsStatus {
             path: "/".to_owned(),
             state: "Healthy".to_owned(),

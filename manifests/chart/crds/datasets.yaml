@@ -242,7 +242,8 @@ spec:
                   name: default
                 description: >-
                   CacheCluster that caches the Dataset. Cannot be changed. Defaults to the one
-                  with the name `default` in the namespace of the Dataset.
+                  with the name `default` in the namespace of the Dataset, or else to one with
+                  `isDefault` that allows this namespace.
                 properties:
                   name:
                     description: Name of the CacheCluster.
@@ -1440,6 +1441,21 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              defaultCluster:
+                description: >-
+                  The CacheCluster with `isDefault` that the Dataset has got, and keeps. Absent
+                  if `spec.clusterRef` names its cluster.
+                properties:
+                  name:
+                    description: Name of the object.
+                    type: string
+                  namespace:
+                    description: Namespace of the object.
+                    type: string
+                required:
+                - name
+                - namespace
+                type: object
               dirty:
                 description: >-
                   Files that were written in mode `back`, and that the under store does not have

@@ -895,6 +895,34 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  name: forebay-default-cluster
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - forebay.io
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - cacheclusters
+  validations:
+  - expression: '!dyn(object.spec).?isDefault.orValue(false) || variables.isUnchanged
+      || authorizer.group(''forebay.io'').resource(''cacheclusters'').check(''update'').allowed()'
+    message: to set isDefault, or to change access of a default CacheCluster, you
+      must be allowed to update CacheClusters in all namespaces
+    reason: Forbidden
+  variables:
+  - expression: oldObject != null && dyn(oldObject.spec).?isDefault.orValue(false)
+      && dyn(oldObject.spec).?access == dyn(object.spec).?access
+    name: isUnchanged
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
   name: forebay-gateway-secret
 spec:
   failurePolicy: Fail
@@ -1028,6 +1056,15 @@ metadata:
   name: forebay-dataset-secrets
 spec:
   policyName: forebay-dataset-secrets
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: forebay-default-cluster
+spec:
+  policyName: forebay-default-cluster
   validationActions:
   - Deny
 ---

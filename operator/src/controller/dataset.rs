@@ -4,7 +4,7 @@ use crate::{
     admission::placements::Placements,
     apply::Applier,
     clock,
-    error::Result,
+    error::{Error, Result},
     event::Events,
     informers::{
         Informers,
@@ -18,7 +18,10 @@ use crate::{
     plan::{
         cluster::observed_pod::ObservedPod,
         condition,
-        dataset::{self, Masters, Observed, Plan, events::Endpoint, own_claim, placement, volume},
+        dataset::{
+            self, Masters, Observed, Plan, default_cluster, events::Endpoint, own_claim, placement,
+            volume,
+        },
         name::{DATASET, Key, Names, cluster_of, label, uid},
         object::{Kind, Object},
         reason::Reason,
@@ -78,6 +81,10 @@ impl DatasetController {
         }
         let cluster =
             (self.informers.clusters).get(&Ref::new(&cluster.name).within(&cluster.namespace));
+        if cluster.is_none() && self.assign_default_cluster(&dataset).await? {
+            // The new status requeues it.
+            return Ok(None);
+        }
         let masters = cluster.as_deref();
         let masters =
             masters.and_then(|cluster| self.monitor.get(&crate::plan::name::uid(cluster)));
@@ -247,6 +254,7 @@ impl DatasetController {
         let findings = condition::with_progress(&plan.findings, false);
         let status = DatasetStatus {
             observed_generation: generation,
+            default_cluster: before.and_then(|it| it.default_cluster.clone()),
             conditions: condition::merge(conditions, &findings, generation, clock::now()),
             ..plan.figures.clone()
         };
@@ -255,6 +263,31 @@ impl DatasetController {
             self.events.emit_transition(dataset, finding).await;
         }
         Ok(())
+    }
+
+    /// Records a default cluster in the status of a Dataset whose own one is not in the cache. Returns whether it did.
+    async fn assign_default_cluster(&self, dataset: &Dataset) -> Result<bool> {
+        let clusters = self.informers.clusters.state();
+        let volume = self.informers.own_volume(&uid(dataset));
+        let Some(chosen) = default_cluster::choose(dataset, &clusters, volume.as_deref()) else {
+            return Ok(false);
+        };
+        // The choice is final, and the watch may lack a cluster that was applied together with the Dataset.
+        let own = cluster_of(dataset);
+        let api = Api::<CacheCluster>::namespaced(self.client.clone(), &own.namespace);
+        let found = api.get_metadata_opt(&own.name).await;
+        if found
+            .map_err(Error::api(format!("cannot read CacheCluster {own}")))?
+            .is_some()
+        {
+            return Ok(false);
+        }
+        let status = DatasetStatus {
+            default_cluster: Some(chosen),
+            ..dataset.status.clone().unwrap_or_default()
+        };
+        self.status.write(dataset, None, &status).await?;
+        Ok(true)
     }
 
     /// Whether an object is the claim of the Dataset with that uid, and exists.

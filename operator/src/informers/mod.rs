@@ -17,7 +17,7 @@ use crate::{
     },
     plan::{
         cluster::{drain::LeavingNode, erase::ERASER, observed_pod::ObservedPod, worker::WORKER},
-        dataset::{storage_class, user_claim, volume},
+        dataset::{default_cluster, storage_class, user_claim, volume},
         name::{
             CLUSTER, COMPONENT, Key, MANAGED_BY, MANAGER, MASTERS_MOST, Names, cluster_of,
             instance_of, labelled_dataset,
@@ -101,18 +101,18 @@ pub(crate) struct Queues {
     pub(crate) ending_workers: mpsc::UnboundedSender<String>,
 }
 
-/// What other objects depend on: uid, generation, and whether it is being deleted; not the status.
+/// What other objects depend on: uid, generation, whether it is being deleted, and its cluster; not the rest of the status.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Version(Option<String>, Option<i64>, bool);
+struct Version(Option<String>, Option<i64>, bool, Key);
 
 #[derive(Default)]
 struct Versions(Mutex<BTreeMap<Key, Version>>);
 
 impl Versions {
     /// Whether the version differs from the last one.
-    fn changed(&self, key: &Key, meta: &ObjectMeta) -> bool {
+    fn changed(&self, key: &Key, meta: &ObjectMeta, cluster: Key) -> bool {
         let deleting = meta.deletion_timestamp.is_some();
-        let version = Version(meta.uid.clone(), meta.generation, deleting);
+        let version = Version(meta.uid.clone(), meta.generation, deleting, cluster);
         let before = self.0.lock().insert(key.clone(), version.clone());
         before.as_ref() != Some(&version)
     }
@@ -199,7 +199,7 @@ impl Informers {
                 for policy in policies.state_filter(|policy| dataset_key_of(policy) == key) {
                     queues.policies.push(&Key::of(&*policy));
                 }
-                if versions.changed(&key, &dataset.metadata) {
+                if versions.changed(&key, &dataset.metadata, cluster_of(dataset)) {
                     access.send_replace(());
                     queues.clusters.push(&cluster_of(dataset));
                 }
@@ -219,8 +219,13 @@ impl Informers {
                 access.send_replace(());
                 let key = Key::of(cluster);
                 queues.clusters.push(&key);
-                if versions.changed(&key, &cluster.metadata) {
+                if versions.changed(&key, &cluster.metadata, key.clone()) {
                     queues.users(&datasets, &key);
+                    let may_get_it =
+                        |it: &Dataset| cluster.spec.is_default && default_cluster::is_undecided(it);
+                    for dataset in datasets.state_filter(may_get_it) {
+                        queues.datasets.push(&Key::of(&*dataset));
+                    }
                     // Their volumes follow its workers.
                     for claim in claims.state_filter(user_claim::concerns) {
                         queues.claims.push(&Key::of(&*claim));

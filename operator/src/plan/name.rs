@@ -95,8 +95,15 @@ pub fn labelled_dataset(meta: &ObjectMeta) -> Option<Key> {
     Some(Key::new(namespace, label(meta, DATASET_NAME)?))
 }
 
-/// The CacheCluster that a Dataset refers to.
+/// The CacheCluster that a Dataset refers to, or the default one that it has got.
 pub fn cluster_of(dataset: &Dataset) -> Key {
+    if let Some(cluster) = dataset
+        .status
+        .as_ref()
+        .and_then(|it| it.default_cluster.as_ref())
+    {
+        return Key::new(&cluster.namespace, &cluster.name);
+    }
     let cluster = &dataset.spec.cluster_ref;
     let own = || dataset.namespace().unwrap_or_default();
     Key::new(cluster.namespace.clone().unwrap_or_else(own), &cluster.name)

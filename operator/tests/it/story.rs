@@ -4,6 +4,7 @@ mod deletion;
 mod gitops;
 mod identity;
 mod masters;
+mod sharing;
 
 use crate::{
     api_server::ApiServer,

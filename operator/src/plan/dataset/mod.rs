@@ -4,6 +4,7 @@ pub mod auth;
 mod cache;
 pub mod claim;
 pub mod clone;
+pub mod default_cluster;
 mod deletion;
 pub mod events;
 mod findings;
