@@ -49,7 +49,7 @@ rules:
   resources: [subjectaccessreviews]
   verbs: [create]
 - apiGroups: [""]
-  # A condition tells Kubernetes that the workers of a deleted namespace have stopped.
+  # A condition tells Kubernetes that the workers of a deleted namespace have stopped. get: the users that OpenShift admits.
   resources: [namespaces/status]
   verbs: [get, patch]
 ---

@@ -23,9 +23,8 @@ spec:
       priorityClassName: system-cluster-critical
       nodeSelector: {kubernetes.io/os: linux}
       securityContext:
+        # The image names the user. OpenShift admits no other than the one that it assigns.
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: operator

@@ -339,7 +339,7 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "platform",
-        claim: "a LimitRange, a ServiceAccount and an affinity; a worker keeps its room, and outlives its token",
+        claim: "a LimitRange, a range of users, a ServiceAccount and an affinity; a worker keeps its room, and outlives its token",
         shares: false,
         run: replaced::platform::run,
     },

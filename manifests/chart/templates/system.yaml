@@ -706,9 +706,7 @@ spec:
       priorityClassName: {{ toJson .Values.operator.priorityClassName }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       securityContext:
-        runAsGroup: 65532
         runAsNonRoot: true
-        runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: forebay-operator

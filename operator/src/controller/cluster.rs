@@ -22,7 +22,7 @@ use crate::{
     plan::{
         admission::host_path::HostPaths,
         adoption::is_of_another,
-        cluster::{self, Plan, backup, footprint, observed::Observed},
+        cluster::{self, Plan, backup, footprint, observed::Observed, user},
         condition,
         dataset::{self, auth::Sources, mount::Fault},
         gateway::{self, buckets, keys, objects::TRAFFIC_DISTRIBUTION},
@@ -38,7 +38,10 @@ use forebay_crds::{CacheCluster, Dataset, ObjectRef};
 use forebay_seal::{SealError, SealKey};
 use k8s_openapi::{
     ByteString,
-    api::core::v1::{LocalObjectReference, Pod, Secret},
+    api::{
+        apps::v1::StatefulSet,
+        core::v1::{LocalObjectReference, Namespace, Pod, Secret},
+    },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
     jiff::{SignedDuration, Timestamp},
 };
@@ -150,6 +153,11 @@ impl ClusterController {
         let not_grown = self.not_grown.lock().get(&names.uid).cloned();
         let short = seen.short_of_pods();
         let refused = self.refused(&short).await;
+        let admitted = seen
+            .masters
+            .as_deref()
+            .filter(|_| !refused.contains_key(&names.master()));
+        let master_user = self.master_user(&key.namespace, admitted).await?;
         let footprint = footprint::key(&names, &self.system);
         let footprint = Ref::new(&footprint.name).within(&footprint.namespace);
         let footprint = self.informers.config_maps.get(&footprint);
@@ -163,6 +171,7 @@ impl ClusterController {
                 _ => None,
             },
             masters: seen.masters.as_deref(),
+            master_user,
             workers: by_group(&seen.workers),
             gateway: gateway::Observed {
                 tenants,
@@ -273,6 +282,22 @@ impl ClusterController {
             }
         }
         refused
+    }
+
+    /// Masters keep their user while their pods are `admitted`, so a cluster at rest needs no request.
+    async fn master_user(
+        &self,
+        namespace: &str,
+        admitted: Option<&StatefulSet>,
+    ) -> Result<user::User> {
+        if let Some(user) = admitted.and_then(user::User::of_masters) {
+            return Ok(user);
+        }
+        let found = Api::<Namespace>::all(self.client.clone())
+            .get_status(namespace)
+            .await;
+        let found = found.map_err(Error::api(format!("cannot read namespace {namespace}")))?;
+        Ok(user::User::of_namespace(found.annotations()))
     }
 
     async fn carry_out(

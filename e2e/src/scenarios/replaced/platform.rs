@@ -14,6 +14,8 @@ pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
     let limit = json!({"type": "PersistentVolumeClaim", "min": {"storage": "1Gi"}, "max": {"storage": "20Gi"}});
     team.apply("LimitRange", "storage", &json!({"limits": [limit]}))?;
     team.run(&["create", "serviceaccount", "workers"])?;
+    let range = "openshift.io/sa.scc.uid-range=1000680000/10000";
+    team.run(&["annotate", "namespace", team.name, range])?;
 
     let memory = team.field(&format!("node/{node}"), ".status.allocatable.memory")?;
     let memory: u64 = memory
@@ -36,6 +38,8 @@ pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
         &dataset_spec("platform/out", Some("through")),
     )?;
     team.ready("dataset/out")?;
+    let user = team.field("pod/default-master-1", ".spec.securityContext.runAsUser")?;
+    ensure!(user == "1000680000", "the master runs as {user}");
     team.pod("writer", "out")?;
     let workers = team.run(&[
         "get",

@@ -204,6 +204,7 @@ mod tests {
 
     const SETUP: Setup<'static> = Setup {
         priority_class: None,
+        master_user: crate::plan::cluster::user::User::NOBODY,
         image: "",
         operator_image: "",
         seal: "",

@@ -5,6 +5,7 @@ use crate::plan::{
         Setup, claims, config,
         layout::MASTER_VOLUME,
         pod::{Daemon, disk, field_variable, files, in_memory, mount},
+        user::User,
     },
     name::{CLUSTER, COMPONENT, MANAGED_BY, MANAGER, MASTER_PORTS, Names, labels},
     object::Object,
@@ -64,6 +65,12 @@ pub fn objects(
         protocol: "grpc",
         ports: MASTER_PORTS,
         settings: pods,
+        // Masters and workers must have the same rights in a share.
+        user: if cluster.spec.claims.is_empty() {
+            setup.master_user
+        } else {
+            User::NOBODY
+        },
         memory_volumes: memory.unwrap_or(0),
         ephemeral_storage: 0,
         env: vec![field_variable(

@@ -22,6 +22,7 @@ pub mod status;
 pub mod task;
 #[cfg(test)]
 mod tests;
+pub mod user;
 pub mod worker;
 
 use crate::plan::{
@@ -30,6 +31,7 @@ use crate::plan::{
         membership::{Membership, Step},
         observed::Observed,
         status::Facts,
+        user::User,
     },
     condition::{DEGRADED, DELETION_BLOCKED, Finding, PROGRESSING, READY},
     dataset::{self, claim::VolumeAction, mount::Row},
@@ -57,6 +59,7 @@ pub struct Setup<'a> {
     pub operator_image: &'a str,
     /// For pods whose settings name none.
     pub priority_class: Option<&'a str>,
+    pub master_user: User,
     /// Uid of the Secret with the key for credentials.
     pub seal: &'a str,
     /// Certificate of the authority, in PEM.
@@ -271,6 +274,7 @@ fn objects(observed: &Observed<'_>, membership: &Membership, seal: &str) -> Vec<
         image,
         operator_image: observed.image,
         priority_class: observed.priority_class,
+        master_user: observed.master_user,
         seal,
         authority: observed.authority,
         system: observed.system,

@@ -2,7 +2,7 @@
 
 use crate::plan::{
     admission::host_path::HostPaths,
-    cluster::{observed_pod::ObservedPod, task::Tasks},
+    cluster::{observed_pod::ObservedPod, task::Tasks, user::User},
     dataset::auth::Sources,
     gateway,
     name::Key,
@@ -31,6 +31,8 @@ pub struct Observed<'a> {
     /// Uid of the Secret with the key for credentials, if it exists.
     pub seal: Option<&'a str>,
     pub masters: Option<&'a StatefulSet>,
+    /// The user that its namespace admits for masters.
+    pub master_user: User,
     /// By the name of the group.
     pub workers: BTreeMap<String, &'a DaemonSet>,
     pub gateway: gateway::Observed<'a>,

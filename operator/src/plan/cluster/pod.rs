@@ -6,6 +6,7 @@ use crate::plan::{
         Setup,
         layout::TOKEN,
         scheduling::{self, node_selector, tolerations},
+        user::User,
     },
     name::{self, Labels, Names},
 };
@@ -29,8 +30,6 @@ pub const CONFIG_HASH: &str = "forebay.io/config-hash";
 /// Annotation of a pod template with the uid of the Secret with the key: a process reads it when it
 /// starts.
 pub const SEAL: &str = "forebay.io/seal";
-/// User of masters and workers; the number that distroless images call nonroot.
-pub const NOBODY: i64 = 65_532;
 /// Memory limit of masters and workers unless the user gives one.
 pub const MEMORY_LIMIT: u64 = 1 << 30;
 
@@ -44,6 +43,7 @@ pub struct Daemon<'a> {
     /// Ports of that protocol and of HTTP, which serves `/metrics`, `/healthz` and `/readyz`.
     pub ports: [u16; 2],
     pub settings: &'a PodSettings,
+    pub user: User,
     /// Bytes of memory that the pod's volumes take.
     pub memory_volumes: u64,
     /// Bytes of the node's ephemeral storage that they take.
@@ -220,9 +220,9 @@ impl Daemon<'_> {
                         user: given.user,
                     }),
                     run_as_non_root: Some(true),
-                    run_as_user: Some(NOBODY),
-                    run_as_group: Some(NOBODY),
-                    fs_group: Some(NOBODY),
+                    run_as_user: Some(self.user.uid),
+                    run_as_group: Some(self.user.gid),
+                    fs_group: Some(self.user.gid),
                     fs_group_change_policy: Some("OnRootMismatch".to_owned()),
                     ..PodSecurityContext::default()
                 }),
@@ -259,7 +259,7 @@ pub(super) const MESHLESS_LABELS: [(&str, &str); 2] = [
 ];
 pub(super) const MESHLESS_ANNOTATIONS: [(&str, &str); 1] = [("linkerd.io/inject", "disabled")];
 
-/// The container that gives the chosen writable volumes of a daemon to its user, if it has any.
+/// The container that gives the chosen writable volumes of a daemon to [`User::NOBODY`], if it has any.
 pub(super) fn chown(
     daemon: &Container,
     is_chosen: impl Fn(&VolumeMount) -> bool,
@@ -267,7 +267,8 @@ pub(super) fn chown(
 ) -> Option<Container> {
     let mut mounts = daemon.volume_mounts.clone()?;
     mounts.retain(|mount| is_chosen(mount) && mount.read_only != Some(true));
-    let command = ["/usr/bin/forebay", "chown", "--user", &NOBODY.to_string()].map(str::to_owned);
+    let user = User::NOBODY.uid.to_string();
+    let command = ["/usr/bin/forebay", "chown", "--user", &user].map(str::to_owned);
     let command = command
         .into_iter()
         .chain(mounts.iter().map(|mount| mount.mount_path.clone()))

@@ -177,3 +177,66 @@ spec:
     .await;
     shutdown.finish().await;
 }
+
+/// The rules of the constraint `restricted-v2` that concern our pods. The range is that of the namespace.
+const RESTRICTED: &str = r"
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: restricted}
+spec:
+  matchConstraints:
+    resourceRules: [{apiGroups: [''], apiVersions: [v1], resources: [pods], operations: [CREATE]}]
+  validations:
+  - expression: object.spec.securityContext.?runAsUser.orValue(1000680000) / 10000 == 100068
+  - expression: object.spec.securityContext.?fsGroup.orValue(1000690000) == 1000690000
+  - expression: object.spec.securityContext.seccompProfile.type == 'RuntimeDefault'
+  - expression: object.spec.?volumes.orValue([]).all(v, !has(v.hostPath))
+  - expression: >-
+      !has(object.spec.initContainers) && object.spec.containers.all(c, !has(c.securityContext.runAsUser) &&
+      !c.securityContext.allowPrivilegeEscalation && !has(c.securityContext.capabilities.add))
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: restricted}
+spec: {policyName: restricted, validationActions: [Deny]}
+";
+
+/// The namespace gets its ranges late, as a new one of OpenShift does.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs kube-apiserver"]
+async fn operator_and_masters_run_as_users_that_openshift_admits() {
+    let server = ApiServer::start().await;
+    let shutdown = Shutdown::new();
+    server.apply(RESTRICTED);
+    let template =
+        "get deployment/forebay-operator -n forebay-system -o=jsonpath={.spec.template.spec}";
+    let spec = server.kubectl(&template.split(' ').collect::<Vec<_>>());
+    let pod = |spec: &str| {
+        format!(
+            r#"{{"apiVersion": "v1", "kind": "Pod", "metadata": {{"name": "p", "namespace": "forebay-system"}}, "spec": {spec}}}"#
+        )
+    };
+    let fixed = pod(&spec.replace(r#""runAsNonRoot":true"#, r#""runAsUser":65532"#));
+    // The API server takes a moment to load the policy.
+    let is_enforced = || {
+        server
+            .refusal("admin", &fixed)
+            .is_some_and(|why| why.contains("runAsUser"))
+    };
+    assert!(
+        (0..300).any(|_| is_enforced()),
+        "the policy is not enforced"
+    );
+    assert_eq!(server.refusal("admin", &pod(&spec)), None);
+
+    operator(server.client("operator"), settings(port()), &shutdown);
+    server.apply(CLUSTER);
+    let clusters: Api<CacheCluster> = Api::namespaced(server.client("admin"), "default");
+    cluster_says(&clusters, "Ready", "False", "PodsRefused").await;
+    let users = "openshift.io/sa.scc.uid-range=1000680000/10000";
+    let groups = "openshift.io/sa.scc.supplemental-groups=1000690000/10000";
+    server.kubectl(&["annotate", "namespace", "default", users, groups]);
+    let pods: Api<Pod> = Api::namespaced(server.client("admin"), "default");
+    until(&pods, "demo-master-1", "admitted", |pod| pod.is_some()).await;
+    shutdown.finish().await;
+}

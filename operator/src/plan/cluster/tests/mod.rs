@@ -161,6 +161,7 @@ impl Case {
             seal: Some("S"),
             authority: "CA",
             masters: self.masters.as_ref(),
+            master_user: User::NOBODY,
             workers: self.daemons.iter().map(|(k, v)| (k.clone(), v)).collect(),
             gateway: super::gateway::Observed {
                 sets: self.gateways.iter().map(|(k, v)| (k.clone(), v)).collect(),
