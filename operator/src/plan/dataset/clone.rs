@@ -37,9 +37,10 @@ pub(super) fn source_path(
     namespace: &str,
     cluster: &CacheCluster,
 ) -> Result<String, String> {
+    // One message for all causes, so that a tenant cannot find out the names of another's Datasets.
     let missing = || {
         format!(
-            "dataSourceRef must name a ready Dataset or a bound claim of CacheCluster {}",
+            "dataSourceRef must name a bound claim of CacheCluster {}, or a ready Dataset of it that allows namespace {namespace} in spec.access.namespaces",
             Key::of(cluster)
         )
     };
@@ -64,9 +65,7 @@ pub(super) fn source_path(
                     .as_ref()
                     .is_some_and(|access| access.grants(namespace))
             {
-                return Err(format!(
-                    "Dataset {key} does not allow claims of namespace {namespace}: add it to its spec.access.namespaces"
-                ));
+                return Err(missing());
             }
             let mut conditions = dataset.status.iter().flat_map(|status| &status.conditions);
             if cluster_of(dataset) != Key::of(cluster)

@@ -212,28 +212,36 @@ pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
         .filter(|volume| spec.volume_name.is_some() && !volume::is_copying(volume));
     let provisioned = bound.filter(|volume| volume::provisioned_directory(volume).is_some());
     let provisions = provisioned.is_some() || !is_view(claim, observed.class);
+    // The same for a Dataset that does not exist, so that a tenant cannot find out the names of another's.
+    let not_granted = || {
+        let field = if provisions { "provision" } else { "access" };
+        let message = format!(
+            "Dataset {of} does not exist, or does not allow PersistentVolumeClaims of namespace {}: add the namespace to its spec.{field}.namespaces",
+            key.namespace
+        );
+        Plan::refused(Reason::NotGranted, message)
+    };
     let Some(dataset) = observed.dataset else {
+        if of.namespace != key.namespace {
+            return not_granted();
+        }
         return Plan::wait(
             Reason::DatasetNotFound,
             format!("waiting for Dataset {of}, which does not exist"),
         );
     };
     // An existing volume outlasts the grant, for the pods that run.
-    let (access, field) = if provisions {
-        (dataset.spec.provision.as_ref(), "provision")
+    let access = if provisions {
+        dataset.spec.provision.as_ref()
     } else {
-        (dataset.spec.access.as_ref(), "access")
+        dataset.spec.access.as_ref()
     };
     let granted = of.namespace == key.namespace || access.is_some_and(|a| a.grants(&key.namespace));
     let is_current = is_mine
         && observed.volume.and_then(|it| label(&it.metadata, DATASET))
             == dataset.metadata.uid.as_deref();
     if !granted && !is_current {
-        let message = format!(
-            "Dataset {of} does not allow PersistentVolumeClaims of namespace {}: add the namespace to its spec.{field}.namespaces",
-            key.namespace
-        );
-        return Plan::refused(Reason::NotGranted, message);
+        return not_granted();
     }
     let served = dataset.finalizers().iter().any(|name| name == FINALIZER);
     let leaves = dataset.metadata.deletion_timestamp.is_some();

@@ -282,6 +282,18 @@ fn a_volume_deletes_only_a_directory_that_was_empty() {
 }
 
 #[test]
+fn events_do_not_say_which_datasets_another_namespace_has() {
+    let claim = claim(&json!({"metadata": {"annotations": {DATASET_NAMESPACE: "data"}}}));
+    let closed = dataset("data", &["other"]);
+    assert_eq!(
+        decide(&claim, None, None),
+        decide(&claim, Some(&closed), None)
+    );
+    let copy = |source| clone::source_path(source, None, "team", &cluster());
+    assert_eq!(copy(None), copy(Some(&Source::Dataset(closed.into()))));
+}
+
+#[test]
 fn another_namespace_needs_a_grant() {
     let change = json!({"metadata": {"annotations": {DATASET_NAMESPACE: "data"}}});
     let claim = claim(&change);
