@@ -13,7 +13,8 @@ pub struct Gateway {
     /// Defaults to requests of 100m CPU and 512Mi memory, and a limit of 1Gi memory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
-    /// Serves HTTPS instead of HTTP. Defaults to HTTP, which does not encrypt data.
+    /// Serves only HTTPS, with a certificate of your own. Defaults to HTTP, and HTTPS with a certificate of Forebay's
+    /// authority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<GatewayTls>,
 }

@@ -91,6 +91,8 @@ impl Authority {
         params.not_after = (now + lifetime).into();
         params.subject_alt_names = names.collect::<Result<_, Error>>()?;
         params.distinguished_name = DistinguishedName::new();
+        // S3 clients in Python 3.13 and later refuse a certificate without it.
+        params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![
             ExtendedKeyUsagePurpose::ClientAuth,

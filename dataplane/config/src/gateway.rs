@@ -23,7 +23,7 @@ pub struct GatewayConfig {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_file: Option<PathBuf>,
     /// Directory with `tls.crt` and `tls.key` in PEM, for clients. They are read again when they
-    /// change. Absent: clients use plain HTTP.
+    /// change. Absent: plain HTTP, and also HTTPS with the certificate in `tls` if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub https: Option<PathBuf>,
     /// Address on which `/metrics`, `/healthz` and `/readyz` are served. Absent: not served.

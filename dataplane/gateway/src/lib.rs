@@ -66,7 +66,10 @@ impl Gateway {
                 )));
             }
             let key = config.key_file.as_deref().map(KeyFile::open).transpose()?;
-            let certificates = config.https.map(Certificates::open).transpose()?;
+            let certificates = match config.https {
+                Some(dir) => Some(Certificates::required(dir)?),
+                None => config.tls.map(|tls| Certificates::offered(tls.dir)),
+            };
             let cannot_listen = |error| {
                 invalid(format!(
                     "cannot listen on {} for S3 clients: {error}",

@@ -120,6 +120,17 @@ def expire(*addresses: str) -> None:
             clients.pop()
 
 
+def own_https() -> None:
+    """With the authority in the Secret, and the strict checks of recent versions of Python."""
+    endpoint, authority = "https://gateway-s3.default.svc", "/etc/s3/ca.crt"
+    secure = boto3.client("s3", endpoint_url=endpoint, verify=authority)
+    assert secure.get_object(Bucket="data", Key="dir/new")["Body"].read() == TEXT
+    url = secure.generate_presigned_url("get_object", {"Bucket": "data", "Key": "dir/new"})
+    context = ssl.create_default_context(cafile=authority)
+    context.verify_flags |= ssl.VERIFY_X509_STRICT
+    assert urllib.request.urlopen(url, context=context).read() == TEXT
+
+
 def https(authority: str) -> None:
     url = s3.generate_presigned_url("get_object", {"Bucket": "data", "Key": "dir/new"})
     assert url.startswith("https://"), url

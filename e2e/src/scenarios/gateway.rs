@@ -36,6 +36,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     other.step("wait", &["data", "gateway"])?;
     let upload = writer.step("write", &[])?;
     reader.step("read_only", &[])?;
+    reader.step("own_https", &[])?;
     other.step("other_namespace", &[upload.trim()])?;
     writer.step("complete", &[upload.trim()])?;
     let stored = trial.bucket.keys("gateway", "")?;
@@ -248,6 +249,8 @@ spec:
     command: [sleep, "3600"]
     envFrom: [{{secretRef: {{name: {secret}}}}}]
     env: [{{name: AWS_EC2_METADATA_DISABLED, value: "true"}}]
+    volumeMounts: [{{name: s3, mountPath: /etc/s3}}]
+  volumes: [{{name: s3, secret: {{secretName: {secret}, items: [{{key: ca.crt, path: ca.crt}}]}}}}]
 "#
         ))?;
         kubectl.wait(&["-n", namespace, "pod", name], "condition=Ready", PATIENCE)?;

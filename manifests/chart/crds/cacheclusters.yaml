@@ -223,7 +223,9 @@ spec:
                     - message: requests.memory must not exceed limits.memory
                       rule: "!has(self.requests) || !has(self.limits) || !has(self.requests.memory) || !has(self.limits.memory) || !isQuantity(self.requests.memory) || !isQuantity(self.limits.memory) || quantity(self.requests.memory).compareTo(quantity(self.limits.memory)) <= 0"
                   tls:
-                    description: Serves HTTPS instead of HTTP. Defaults to HTTP, which does not encrypt data.
+                    description: >-
+                      Serves only HTTPS, with a certificate of your own. Defaults to HTTP, and HTTPS
+                      with a certificate of Forebay's authority.
                     properties:
                       secretName:
                         description: >-

@@ -177,6 +177,7 @@ impl ClusterController {
                 tenants,
                 secrets,
                 clusters: self.cluster_uids(),
+                authority: &self.authority,
                 sets: by_group(&seen.gateways),
                 not_delivered: masters.gateway_fault(),
                 not_written: Vec::new(),

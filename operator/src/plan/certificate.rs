@@ -161,8 +161,8 @@ pub fn member(pod: &Pod, set: &ObjectMeta, cluster: &Names) -> Result<Holder, Re
                 cluster: cluster.uid.clone(),
                 node: node_name(pod)?,
             },
-            // It shows this certificate only as a client.
-            hosts: Vec::new(),
+            // For S3 clients. No part of Forebay connects to this name.
+            hosts: vec![cluster.s3_host()],
         });
     }
     if component.map(String::as_str) != Some(WORKER) {
@@ -278,12 +278,12 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_cannot_pose_as_a_server() {
+    fn a_gateway_can_serve_only_the_name_of_its_service() {
         let gateways = set("demo-gateway-gpu", "gateway", "U");
         let gateway = member(&pod("x", Some("10.0.0.7")), &gateways, &cluster()).unwrap();
         let principal = gateway.principal.to_string();
         assert_eq!(principal, "spiffe://forebay/U/gateway/n1");
-        assert!(gateway.hosts.is_empty());
+        assert_eq!(gateway.hosts, ["demo-s3.ns.svc"]);
     }
 
     #[test]

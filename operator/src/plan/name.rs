@@ -167,6 +167,11 @@ impl Names {
         format!("{}-s3", self.key.name)
     }
 
+    /// The host name of that Service.
+    pub fn s3_host(&self) -> String {
+        format!("{}.{}.svc", self.s3(), self.key.namespace)
+    }
+
     /// The Secret with a namespace's key for reading.
     pub fn s3_read(&self) -> String {
         format!("{}-s3-read", self.key.name)

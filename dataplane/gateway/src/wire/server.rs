@@ -104,10 +104,7 @@ impl Server {
         set_tcp_user_timeout(&socket, STALL.as_millis() as u32)?;
         let stream: Stream = match &self.certificates {
             None => Either::Left(socket),
-            Some(certificates) => {
-                let handshake = timeout(HEAD, certificates.acceptor().accept(socket)).await;
-                Either::Right(Box::new(handshake??))
-            }
+            Some(certificates) => timeout(HEAD, certificates.accept(socket)).await??,
         };
         let place = self.place().await;
         let line = Line::new(stream, self.front.metrics.clone());

@@ -1,5 +1,6 @@
 //! The certificate that clients see.
 
+use super::line::Stream;
 use forebay_client::{Error, Result};
 use forebay_types::{Code, input};
 use parking_lot::Mutex;
@@ -9,28 +10,67 @@ use rustls::{
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
 };
 use std::{
+    io,
     path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant},
 };
+use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
+use tokio_util::either::Either;
 
 /// How long the files are used before they are read again.
 const INTERVAL: Duration = Duration::from_secs(10);
 
+/// The first byte of a TLS handshake, with which no HTTP request starts.
+const HANDSHAKE: u8 = 0x16;
+
 pub(crate) struct Certificates {
     dir: PathBuf,
-    current: Mutex<(TlsAcceptor, Instant)>,
+    allows_plain: bool,
+    /// `None` until the files were read.
+    current: Mutex<Option<(TlsAcceptor, Instant)>>,
 }
 
 impl Certificates {
-    pub(crate) fn open(dir: PathBuf) -> Result<Certificates> {
-        let current = Mutex::new((read(&dir)?, Instant::now()));
-        Ok(Certificates { dir, current })
+    /// Clients must use TLS.
+    pub(crate) fn required(dir: PathBuf) -> Result<Certificates> {
+        let current = Mutex::new(Some((read(&dir)?, Instant::now())));
+        Ok(Certificates {
+            dir,
+            allows_plain: false,
+            current,
+        })
     }
 
-    pub(super) fn acceptor(&self) -> TlsAcceptor {
-        let (acceptor, read_at) = &mut *self.current.lock();
+    /// Clients may use TLS. The files may be written later.
+    pub(crate) fn offered(dir: PathBuf) -> Certificates {
+        Certificates {
+            dir,
+            allows_plain: true,
+            current: Mutex::default(),
+        }
+    }
+
+    /// Does the handshake, unless the client sends plain HTTP and may do so.
+    pub(super) async fn accept(&self, socket: TcpStream) -> io::Result<Stream> {
+        if self.allows_plain {
+            let mut first = [0];
+            socket.peek(&mut first).await?;
+            if first != [HANDSHAKE] {
+                return Ok(Either::Left(socket));
+            }
+        }
+        let acceptor = self.acceptor().map_err(io::Error::other)?;
+        Ok(Either::Right(Box::new(acceptor.accept(socket).await?)))
+    }
+
+    fn acceptor(&self) -> Result<TlsAcceptor> {
+        let mut current = self.current.lock();
+        let (acceptor, read_at) = match &mut *current {
+            Some(known) => known,
+            None => current.insert((read(&self.dir)?, Instant::now())),
+        };
         if read_at.elapsed() >= INTERVAL {
             *read_at = Instant::now();
             match read(&self.dir) {
@@ -38,7 +78,7 @@ impl Certificates {
                 Err(error) => tracing::warn!(%error, "the previous certificate stays in use"),
             }
         }
-        acceptor.clone()
+        Ok(acceptor.clone())
     }
 }
 

@@ -96,10 +96,10 @@ impl Slot {
     }
 }
 
-/// The variables besides the key.
+/// The entries besides the key.
 pub type Settings = BTreeMap<&'static str, ByteString>;
 
-fn settings(endpoint: &str) -> Settings {
+fn settings(endpoint: &str, authority: &str) -> Settings {
     let is_plain = endpoint.starts_with("http://").to_string();
     [
         ("AWS_ENDPOINT_URL_S3", endpoint),
@@ -107,6 +107,7 @@ fn settings(endpoint: &str) -> Settings {
         ("AWS_DEFAULT_REGION", REGION),
         // For object_store, and so for Polars and delta-rs.
         ("AWS_ALLOW_HTTP", &is_plain),
+        ("ca.crt", authority),
     ]
     .map(|(name, value)| (name, ByteString(value.as_bytes().to_vec())))
     .into()
@@ -145,7 +146,7 @@ pub fn watched(cluster: &CacheCluster, tenants: &BTreeSet<String>) -> Vec<Slot> 
 pub fn plan(cluster: &CacheCluster, observed: &Observed<'_>, is_ending: bool) -> Plan {
     let names = Names::of(cluster);
     let gateway = cluster.spec.gateway.as_ref().filter(|_| !is_ending);
-    let settings = gateway.map(|gateway| settings(&endpoint(&names, gateway)));
+    let settings = gateway.map(|gateway| settings(&endpoint(&names, gateway), observed.authority));
     let mut plan = Plan::default();
     for slot in watched(cluster, &observed.tenants) {
         let key = slot.secret.clone();
@@ -231,7 +232,7 @@ mod tests {
     /// The Secret `demo-s3` as the cluster with that uid writes it.
     fn written(uid: &str, namespace: &str, endpoint: &str) -> Contents {
         let [slot, _] = Slot::both(&names(uid), namespace);
-        let secret = slot.secret(&names(uid), &settings(endpoint), &[0xab; 32]);
+        let secret = slot.secret(&names(uid), &settings(endpoint, "CA"), &[0xab; 32]);
         let data = secret.data.unwrap().into_iter();
         Contents {
             uid: "S".to_owned(),
@@ -262,6 +263,7 @@ mod tests {
             ]
             .into(),
             clusters: Some(["U".to_owned(), "twin".to_owned()].into()),
+            authority: "CA",
             ..Observed::default()
         };
         let cluster = serde_json::from_value(cluster).unwrap();
@@ -285,6 +287,8 @@ mod tests {
         weakened.data.insert(SECRET.to_owned(), b"1234".to_vec());
         let mut foreign = ours();
         foreign.labels.clear();
+        let mut older = ours();
+        older.data.remove("ca.crt");
         let cases = [
             (SecretState::Loading, "wait +", "wait +"),
             (SecretState::Absent, "create +", ""),
@@ -299,6 +303,7 @@ mod tests {
                 "update +",
                 "delete +",
             ),
+            (present(older), "update +", "delete +"),
             (present(weakened), "delete +", "delete +"),
             (present(foreign), "NameInUse +", ""),
             (present(written("U", "copied", HTTP)), "NameInUse +", ""),

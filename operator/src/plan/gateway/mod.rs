@@ -22,6 +22,8 @@ pub struct Observed<'a> {
     pub secrets: BTreeMap<Key, SecretState>,
     /// Uids of all CacheClusters. `None`: one of them cannot be read.
     pub clusters: Option<BTreeSet<String>>,
+    /// Certificate in PEM of the authority that certifies gateways.
+    pub authority: &'a str,
     /// By the name of the worker group.
     pub sets: BTreeMap<String, &'a DaemonSet>,
     /// Why the masters do not take the keys.

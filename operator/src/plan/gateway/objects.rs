@@ -32,18 +32,18 @@ const LAST_CONNECTIONS: i64 = 5;
 /// Bytes of the volume for the gateway's own certificate.
 const CERTIFICATES: u64 = 1 << 20;
 
-/// Scheme and port of the Service.
-fn scheme(gateway: &Gateway) -> (&'static str, i32) {
+/// Schemes and ports of the Service. The Secrets name the first, because no variable can make a client trust our authority.
+fn schemes(gateway: &Gateway) -> &'static [(&'static str, i32)] {
     match gateway.tls {
-        Some(_) => ("https", 443),
-        None => ("http", 80),
+        Some(_) => &[("https", 443)],
+        None => &[("http", 80), ("https", 443)],
     }
 }
 
 /// The URL for S3 clients.
 pub fn endpoint(names: &Names, gateway: &Gateway) -> String {
-    let (scheme, _) = scheme(gateway);
-    format!("{scheme}://{}.{}.svc", names.s3(), names.key.namespace)
+    let (scheme, _) = schemes(gateway)[0];
+    format!("{scheme}://{}", names.s3_host())
 }
 
 /// Kinds and names of the objects of a group.
@@ -53,19 +53,19 @@ pub fn names((names, group): (Names, &WorkerGroup)) -> [(Kind, String); 2] {
 }
 
 pub fn service(names: &Names, gateway: &Gateway, lacks_same_node: bool) -> Service {
-    let (scheme, port) = scheme(gateway);
     let [s3, _] = GATEWAY_PORTS;
+    let ports = schemes(gateway).iter().map(|&(scheme, port)| ServicePort {
+        name: Some(scheme.to_owned()),
+        port,
+        target_port: Some(IntOrString::Int(s3.into())),
+        protocol: Some("TCP".to_owned()),
+        ..ServicePort::default()
+    });
     Service {
         metadata: names.metadata(&names.s3(), &names.labels(GATEWAY)),
         spec: Some(ServiceSpec {
             selector: Some(names.selector(GATEWAY)),
-            ports: Some(vec![ServicePort {
-                name: Some(scheme.to_owned()),
-                port,
-                target_port: Some(IntOrString::Int(s3.into())),
-                protocol: Some("TCP".to_owned()),
-                ..ServicePort::default()
-            }]),
+            ports: Some(ports.collect()),
             traffic_distribution: (!lacks_same_node).then(|| "PreferSameNode".to_owned()),
             ..ServiceSpec::default()
         }),

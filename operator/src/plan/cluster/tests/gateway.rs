@@ -75,12 +75,21 @@ fn a_gateway_runs_beside_each_worker_without_root_or_credentials() {
 fn the_service_follows_tls_and_the_api_server() {
     let mut secure = case(&json!({"tls": {"secretName": "certificate"}}));
     secure.gateway.lacks_same_node = true;
-    for (case, endpoint, port, distribution) in [
-        (&case(&json!({})), "http", 80, json!("PreferSameNode")),
-        (&secure, "https", 443, Value::Null),
+    for (case, endpoint, ports, distribution) in [
+        (
+            &case(&json!({})),
+            "http",
+            vec![80, 443],
+            json!("PreferSameNode"),
+        ),
+        (&secure, "https", vec![443], Value::Null),
     ] {
         let service = &object(case, "Service", "demo-s3")["spec"];
-        assert_eq!(service["ports"][0]["port"], port);
+        let served = service["ports"].as_array().unwrap().iter();
+        assert_eq!(
+            served.map(|it| it["port"].clone()).collect::<Vec<_>>(),
+            ports
+        );
         assert_eq!(service["trafficDistribution"], distribution);
         let status = case.plan().status.gateway.unwrap();
         assert_eq!(status.endpoint, format!("{endpoint}://demo-s3.ns.svc"));
