@@ -1,6 +1,7 @@
 //! The status of a CacheCluster.
 
 use crate::plan::{
+    access,
     cluster::{
         backup, drain,
         master::MASTER,
@@ -17,10 +18,10 @@ use crate::plan::{
     view::{self, Worker},
 };
 use forebay_crds::{
-    CacheClusterStatus, CacheClusterSummary, DrainStatus, MastersStatus, Medium, TierStatus,
-    UsedBy, WorkerGroupStatus,
+    CacheCluster, CacheClusterStatus, CacheClusterSummary, DrainStatus, MastersStatus, Medium,
+    TierStatus, UsedBy, WorkerGroupStatus,
 };
-use forebay_types::Level;
+use forebay_types::{Level, Limits};
 use kube::ResourceExt;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -376,13 +377,34 @@ fn degraded(
     match found.first() {
         None => match about_tiers(observed, |tier| tier.bound.as_ref()) {
             Some(bounds) => Finding::no(DEGRADED, Reason::FilesLimited, bounds),
-            None => Finding::no(DEGRADED, Reason::Healthy, ""),
+            None => Finding::no(
+                DEGRADED,
+                Reason::Healthy,
+                unlimited(observed.cluster).unwrap_or_default(),
+            ),
         },
         Some((reason, _)) => {
             let messages: Vec<&str> = found.iter().map(|(_, m)| m.as_str()).collect();
             Finding::yes(DEGRADED, *reason, messages.join("; "))
         }
     }
+}
+
+/// A message if other namespaces may use a cluster without any limit.
+fn unlimited(cluster: &CacheCluster) -> Option<String> {
+    let limits = access::limits(cluster);
+    let names = cluster.spec.access.iter().flat_map(|it| &it.namespaces);
+    let names: Vec<&str> = names
+        .map(String::as_str)
+        .filter(|name| limits.of(name) == Limits::default())
+        .take(NAMED)
+        .collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "nothing has failed, but a tenant can use up this cluster: add an entry for {} to spec.limits",
+            names.join(", ")
+        )
+    })
 }
 
 /// Why the pods of a StatefulSet or DaemonSet are not created.

@@ -222,6 +222,21 @@ fn said(plan: &Plan) -> String {
 }
 
 #[test]
+fn a_shared_cluster_names_the_namespaces_without_limits() {
+    let says = |access: Value, limits: Value| {
+        let mut case = Case::default();
+        case.cluster.spec.access = serde_json::from_value(json!({"namespaces": access})).unwrap();
+        case.cluster.spec.limits = serde_json::from_value(limits).unwrap();
+        case.plan().findings[2].message.clone()
+    };
+    let of = |namespace: &str| json!([{"namespace": namespace, "files": 100}]);
+    assert_eq!(says(json!([]), json!([])), "");
+    assert_eq!(says(json!(["a", "b"]), of("*")), "");
+    assert!(says(json!(["a", "b"]), of("a")).contains("an entry for b to"));
+    assert!(says(json!(["*"]), of("a")).contains("an entry for * to"));
+}
+
+#[test]
 fn conditions_say_what_is_the_matter() {
     let case = |change: &dyn Fn(&mut Case)| {
         let mut case = Case::default();
