@@ -47,6 +47,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     )?;
     ensure!(said == "0\n0\n", "another claim sees {said:?}");
 
+    audit(trial)?;
     expand(trial)?;
 
     // What was written outlives the claim, and belongs to the next one of its name.
@@ -62,6 +63,34 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     }
     trial.delete("default", &["storageclass/checkpoints"])?;
     Ok("two claims of another namespace with a directory each, a third refused; one filled and expanded under its pod; Delete spares earlier files, and those of a deleted cluster".to_owned())
+}
+
+/// The leader says who has changed a file.
+fn audit(trial: &Trial) -> anyhow::Result<()> {
+    let kubectl = &trial.kubectl;
+    pod(trial, "run-2", "cd /data; echo a > old; mv old new; rm new")?;
+    let volume = kubectl.run(&[
+        "get",
+        "pvc/run-2",
+        "-n",
+        TEAM,
+        "-o=jsonpath={.metadata.uid}",
+    ])?;
+    let log = kubectl.run(&["logs", "pad-master-1"])?;
+    let directory = "/default/pad/nlp/run-2";
+    for (action, object) in [
+        ("write", format!("{directory}/old")),
+        ("rename", format!("{directory}/old to {directory}/new")),
+        ("delete", format!("{directory}/new")),
+    ] {
+        let who = format!(r#"who="volume {volume} on node "#);
+        let what = format!(r#"action="{action}" object="{object}" outcome="done""#);
+        let is_logged = log
+            .lines()
+            .any(|line| line.contains(&who) && line.contains(&what));
+        ensure!(is_logged, "no line has {what}: {log}");
+    }
+    Ok(())
 }
 
 /// `reclaimPolicy: Delete` deletes only what a claim has written, and only while its cluster stays. Deletes that.

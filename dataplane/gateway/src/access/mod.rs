@@ -24,6 +24,7 @@ const REQUESTS: usize = 512;
 
 /// What an access key may do.
 pub(crate) struct Key {
+    pub(crate) id: String,
     secret: SecretKey,
     pub(crate) writable: bool,
     pub(crate) tenant: Arc<Tenant>,
@@ -107,6 +108,7 @@ impl Directory {
                     |it| it.requests.clone(),
                 );
                 let value = Key {
+                    id: key.id.clone(),
                     secret: key.secret.into(),
                     writable: key.writable,
                     tenant: tenant.clone(),

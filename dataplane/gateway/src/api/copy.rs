@@ -218,11 +218,13 @@ pub(super) async fn object(
         if path != place.path {
             api.require_seen(&place.path).await?;
         }
-        match api
+        let audited = api.audit(exchange.key()?, "write", &place);
+        let copied = api
             .objects
             .copy((&path, &entry), &place.path, new.clone(), kept)
-            .await
-        {
+            .await;
+        audited.close(&copied);
+        match copied {
             Err(error) if attempts.repeats(error.code) => {}
             Err(error) => {
                 return Err(api

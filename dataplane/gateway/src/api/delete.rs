@@ -34,10 +34,10 @@ async fn delete(
         return Ok(());
     }
     api.require_seen(&place.path).await?;
-    api.objects
-        .remove(&place.path, &place.window.path)
-        .await
-        .map_err(error::from)
+    let entry = api.audit(caller, "delete", &place);
+    let removed = api.objects.remove(&place.path, &place.window.path).await;
+    entry.close(&removed);
+    removed.map_err(error::from)
 }
 
 fn conditional() -> s3s::S3Error {

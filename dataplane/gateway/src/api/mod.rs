@@ -16,6 +16,8 @@ mod seen;
 mod tags;
 mod target;
 
+use crate::access::{Key, bucket::Place};
+use forebay_service::audit::{Entry, FileChanges};
 use forebay_vfs::volume::objects::Objects;
 use s3s::{S3, S3Request, S3Response, S3Result, dto};
 use seen::Reads;
@@ -30,6 +32,7 @@ type Answer<T> = S3Result<S3Response<T>>;
 pub(crate) struct Api {
     objects: Objects,
     reads: Arc<Reads>,
+    changes: FileChanges,
 }
 
 impl Api {
@@ -37,7 +40,18 @@ impl Api {
         Api {
             objects,
             reads: Arc::default(),
+            changes: FileChanges::default(),
         }
+    }
+
+    /// Begins the entry of a change in the audit log, unless the gateway has only the one key of the whole tree.
+    fn audit(&self, caller: &Key, action: &'static str, place: &Place<'_>) -> Entry {
+        if caller.tenant.tree.is_some() {
+            return Entry::default();
+        }
+        let who = format!("key {}", caller.id);
+        self.changes
+            .begin(&place.window.path, who, action, &place.path)
     }
 }
 

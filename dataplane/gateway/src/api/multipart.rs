@@ -112,10 +112,12 @@ pub(super) async fn complete(
     if condition == KeyCondition::default() {
         api.require_seen(&place.path).await?;
     }
+    let entry = api.audit(caller, "write", &place);
     let made = api
         .objects
         .complete_upload((&place.path, &input.upload_id), parts, condition)
         .await;
+    entry.close(&made);
     let made = match made {
         Ok(made) => made,
         Err(error) => {

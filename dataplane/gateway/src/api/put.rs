@@ -188,7 +188,10 @@ pub(super) async fn object(
         .start_object(&place, size, new_object(&request, &place)?)
         .await?;
     let mut verified = receive(&request, (body, size), checksums, draft.as_mut()).await?;
-    let stored = api.finish_object(&place, draft).await?;
+    let entry = api.audit(caller, "write", &place);
+    let stored = api.finish_object(&place, draft).await;
+    entry.close(&stored);
+    let stored = stored?;
     let output = dto::PutObjectOutput {
         e_tag: Some(ETag::Strong(stored.etag)),
         ..dto::PutObjectOutput::default()

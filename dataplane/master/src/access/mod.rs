@@ -13,6 +13,7 @@ pub(crate) mod watch;
 use crate::raft::state_machine::Machine;
 use forebay_namespace::error::{Error, Result};
 use forebay_rpc::{Transport, caller};
+use forebay_service::audit::FileChanges;
 use forebay_types::{Code, MountSpec, Principal, policy::GATEWAYS};
 use node::{Need, NodeAccess};
 use rate::RateLimiter;
@@ -27,6 +28,7 @@ pub(crate) struct Authorizer {
     requests: RateLimiter,
     /// New sessions and watches by node.
     openings: RateLimiter,
+    file_changes: FileChanges,
 }
 
 /// The node whose FUSE host sent a request; for a gateway, [`GATEWAYS`] followed by its node.
@@ -63,6 +65,7 @@ impl Authorizer {
             transport,
             requests: RateLimiter::default(),
             openings: RateLimiter::default(),
+            file_changes: FileChanges::default(),
         }
     }
 

@@ -13,6 +13,7 @@ use forebay_proto::{
     operation::operation_from_wire,
     v1::{self, call::What},
 };
+use forebay_service::audit::Entry;
 use forebay_types::{
     Code, Ino, Name, NodePolicy, Op, SessionId, SetAttr, Ticket, policy::tenant_of,
 };
@@ -167,6 +168,53 @@ impl NodeAccess<'_> {
         self.check(need, &path)?;
         self.check_file_limit(call, &path)?;
         self.turn(&path)
+    }
+
+    /// Begins the entry in the audit log of an operation that writes, renames or deletes a file.
+    pub(crate) fn audit(&self, op: &Op) -> Option<Entry> {
+        let (action, parent, name, target) = match op {
+            Op::Create { parent, name, .. }
+            | Op::FormerPublish(parent, name, ..)
+            | Op::Publish { parent, name, .. }
+            | Op::Link { parent, name, .. } => ("write", parent, name, None),
+            Op::Remove { parent, name } | Op::RemoveDir { parent, name } => {
+                ("delete", parent, name, None)
+            }
+            Op::Rename {
+                parent,
+                name,
+                new_parent,
+                new_name,
+                ..
+            } => ("rename", parent, name, Some((new_parent, new_name))),
+            Op::Exchange {
+                parent,
+                name,
+                other_parent,
+                other_name,
+            } => ("exchange", parent, name, Some((other_parent, other_name))),
+            Op::Mkdir { .. } | Op::SetAttr { .. } | Op::SetXattr { .. } => return None,
+        };
+        let path_of =
+            |parent: &Ino, name: &Name| Some(join(self.path(*parent).ok()?, name.as_bytes()));
+        let path = path_of(parent, name)?;
+        let mut object = String::from_utf8_lossy(&path).into_owned();
+        if let Some(target) = target.and_then(|(parent, name)| path_of(parent, name)) {
+            object = format!("{object} to {}", String::from_utf8_lossy(&target));
+        }
+        // Volumes of one node may overlap, and a request does not say which it came through.
+        let tickets = self.own.tickets.iter();
+        let tickets: Vec<_> = tickets
+            .filter(|it| it.writable && it.covers(&path))
+            .collect();
+        let volumes: Vec<&str> = tickets.iter().map(|it| it.volume.as_str()).collect();
+        let who = format!("volume {} on node {}", volumes.join(" or "), self.name);
+        let innermost = tickets.iter().max_by_key(|it| it.path.len())?;
+        Some(
+            self.authorizer
+                .file_changes
+                .begin(&innermost.path, who, action, object),
+        )
     }
 
     /// Refuses a call that adds a name, if the tenant has too many.

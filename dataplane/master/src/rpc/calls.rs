@@ -25,6 +25,7 @@ use forebay_proto::{
     operation::operation_from_wire,
     v1::{self, answer::What as Response, call::What as Request},
 };
+use forebay_service::audit::Entry;
 use forebay_types::{Code, Ino, Op, SessionId};
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use std::{
@@ -164,6 +165,8 @@ impl Calls {
             match operation_from_wire(operation) {
                 Ok((request, op)) => {
                     self.metrics.call(op.kind());
+                    let node = self.authorizer.restrict(self.node.as_deref());
+                    let entry = node.and_then(|node| node.audit(&op)).unwrap_or_default();
                     let extras = Extras {
                         dir: directory_of(&op).filter(|_| with_directory),
                         has_file: matches!(op, Op::Publish { .. }),
@@ -189,12 +192,13 @@ impl Calls {
                                         reply.and_then(|reply| outcome(reply, extras, &source))
                                     }
                                 };
+                            entry.close(&answer);
                             to_answer(call.id, answer)
                         };
                         self.slow.push(answer.boxed());
                         continue;
                     }
-                    ids.push((call.id, extras));
+                    ids.push((call.id, extras, entry));
                     commands.push((Some(request), Command::Op(op)));
                 }
                 Err(status) => answers.push(refused(call.id, &status)),
@@ -212,13 +216,15 @@ impl Calls {
             let (proposer, source) = (self.proposer.clone(), self.source.clone());
             let outcomes = async move {
                 let replies = proposer.propose_all(commands).await;
-                let answer = |(at, (id, extras))| match &replies {
-                    Ok(replies) => {
-                        let lost = || Error::new(Code::Internal, "an operation without an outcome");
-                        let reply = replies.get::<usize>(at).cloned().ok_or_else(lost);
-                        to_answer(id, reply.and_then(|reply| outcome(reply, extras, &source)))
-                    }
-                    Err(error) => to_answer(id, Err(error.clone())),
+                let lost = || Error::new(Code::Internal, "an operation without an outcome");
+                let answer = |(at, (id, extras, entry)): (usize, (u32, Extras, Entry))| {
+                    let reply = match &replies {
+                        Ok(replies) => replies.get(at).cloned().ok_or_else(lost),
+                        Err(error) => Err(error.clone()),
+                    };
+                    let answer = reply.and_then(|reply| outcome(reply, extras, &source));
+                    entry.close(&answer);
+                    to_answer(id, answer)
                 };
                 ids.into_iter().enumerate().map(answer).collect()
             };

@@ -71,6 +71,33 @@ impl Scene {
 }
 
 #[test]
+fn the_audit_log_names_the_key_of_each_change() {
+    let mut scene = Scene::new();
+    scene.world.put_bytes("a/data/old", b"old");
+    scene.mount("/a/data", &[]).unwrap();
+    let (running, address) = scene.start_gateway("");
+    scene.add_ticket(GATEWAYS, "/a/data", true);
+    scene.announce(vec![tenant("a", "secret", &[["data", "", "/a/data"]])]);
+    let client = Client {
+        address,
+        id: "a".to_owned(),
+        secret: "secret".to_owned(),
+    };
+    eventually("the gateway has the keys", PATIENCE, || {
+        client.get("").status == 200
+    });
+    client.put("data/new", b"new").ok();
+    let copy = client.request("PUT", "data/copy");
+    copy.header("x-amz-copy-source", "data/old").send().ok();
+    client.delete("data/old").ok();
+    for (action, name) in [("write", "new"), ("write", "copy"), ("delete", "old")] {
+        let line =
+            format!(r#"who="key a" action="{action}" object="/a/data/{name}" outcome="done""#);
+        eventually(&line, PATIENCE, || running.stderr().contains(&line));
+    }
+}
+
+#[test]
 fn no_key_reaches_the_claims_of_another_namespace() {
     let mut scene = Scene::new();
     scene.world.put_bytes("a/data/secret", b"of a");
