@@ -281,16 +281,12 @@ impl NodeAccess<'_> {
     }
 
     /// With the session of another node, a caller could read the outcomes of that node's operations, or use
-    /// their numbers so that they have no effect. `Stale` makes a client open a new session.
+    /// their numbers so that they have no effect. The refusal makes a client open a new session.
     fn check_session(&self, session: SessionId) -> Result<()> {
         if self.meta.session_client(session)? == Some(session_client(self.name)) {
             return Ok(());
         }
-        let text = format!(
-            "node {} has no session {session}: open a new one",
-            self.name
-        );
-        Err(self.authorizer.refuse(Code::Stale, text))
+        Err(self.authorizer.refuse(Code::Stale, session.expiry()))
     }
 
     fn turn(&self, path: &[u8]) -> Result<Duration> {

@@ -3,7 +3,7 @@
 use super::{PATIENCE, Scene, node};
 use crate::world::eventually;
 use forebay_client::{Master, ReadAhead, RemoteReader, Session};
-use forebay_proto::{operation::operation_to_wire, v1};
+use forebay_proto::{convert::code_of, operation::operation_to_wire, v1};
 use forebay_testkit::{http, tls_cluster::worker};
 use forebay_types::{
     Access, Code, FileRef, Ino, MountSpec, Name, Op, Principal, RequestId, ScratchContent, SetAttr,
@@ -268,13 +268,12 @@ fn a_node_changes_its_own_writable_volumes_only() {
         sequence: 1 << 40,
         acknowledged: 1 << 40,
     };
-    let hijacked = scene.call(async || {
-        thief
-            .calls()
-            .apply(operation_to_wire(request, mkdir(own, "z")))
-            .await
-    });
-    assert_eq!(hijacked, Err(Code::Stale));
+    let operation = operation_to_wire(request, mkdir(own, "z"));
+    let hijacked = scene.runtime.block_on(thief.calls().apply(operation));
+    let refusal = hijacked.unwrap_err();
+    assert_eq!(code_of(&refusal), Code::Stale);
+    // A session that has expired is refused in the same way, and its client must know to open another.
+    assert!(refusal.message().contains(&session.expiry()), "{refusal}");
 }
 
 #[test]
