@@ -144,30 +144,25 @@ impl Call<'_> {
     }
 
     async fn change(&self, change: LockChange) -> Result<v1::LockResponse> {
-        let _held = match &change {
+        let claim = match &change {
             LockChange::Claim(dir, name) if name.as_bytes() == Name::PROBE.as_bytes() => {
                 self.require_tree_first(*dir)?;
-                Some(
-                    self.term
-                        .stores
-                        .through
-                        .hold(Claim::Directory(*dir))
-                        .await?,
-                )
+                let (parent, name) = self.meta.parent(*dir)?.ok_or_else(|| unknown(*dir))?;
+                Claim::InTree(parent, name)
             }
             LockChange::Claim(dir, name) => {
                 // The under store may have a name that the tree lacks.
                 self.term.namespace.sync().name_to_claim(*dir, name).await?;
-                // An operation that is creating the name in the under store has already found it unclaimed.
-                let claim = Claim::Name(*dir, name.clone());
-                Some(self.term.stores.through.hold(claim).await?)
+                Claim::InTree(*dir, name.clone())
             }
             LockChange::Set(lock) if lock.kind != LockKind::Unlock => {
                 self.require_option(lock.file.dir)?;
-                None
+                Claim::Nothing
             }
-            LockChange::Set(_) | LockChange::Unclaim(..) => None,
+            LockChange::Set(_) | LockChange::Unclaim(..) => Claim::Nothing,
         };
+        // An operation that is creating the name in the under store has already found it unclaimed.
+        let _held = self.term.stores.through.hold(claim).await?;
         let mut proposals = 0;
         // The answer always comes from a table that shows the change, together with the incarnation that has it.
         loop {

@@ -27,8 +27,8 @@ pub enum Claim {
     Op(Box<Op>, Option<(Ino, Name)>),
     /// A name. Requests that were sent earlier may still hit it, unless its mount has two stores.
     Name(Ino, Name),
-    /// The names in a directory. The store may still lack earlier changes there.
-    Directory(Ino),
+    /// A name as the tree has it. The store may still lack its earlier changes.
+    InTree(Ino, Name),
     /// The key of an object, which no earlier request can hit.
     Key(MountId, Bytes),
 }
@@ -107,11 +107,9 @@ impl WriteThrough {
         let mut changing = None;
         let keys = match &claim {
             Claim::Nothing => None,
-            Claim::Name(dir, name) => Some(self.lock(&[(*dir, name)], &[]).await),
-            Claim::Directory(dir) => match self.meta.parent(*dir)? {
-                Some((parent, name)) => Some(self.lock(&[(parent, &name)], &[]).await),
-                None => None,
-            },
+            Claim::Name(dir, name) | Claim::InTree(dir, name) => {
+                Some(self.lock(&[(*dir, name)], &[]).await)
+            }
             Claim::Key(mount, key) => {
                 let key = of_object(*mount, key);
                 Some(self.runner.fence.lock(&self.keys, &key, &key).await)
@@ -146,7 +144,7 @@ impl WriteThrough {
 
     fn keys_of(&self, claim: &Claim) -> Vec<Subtree> {
         match claim {
-            Claim::Nothing | Claim::Directory(_) => Vec::new(),
+            Claim::Nothing | Claim::InTree(..) => Vec::new(),
             Claim::Op(op, _) => self.subtrees(&names(op)),
             Claim::Name(dir, name) => self.subtrees(&[(*dir, name)]),
             Claim::Key(mount, key) => of_object(*mount, key),

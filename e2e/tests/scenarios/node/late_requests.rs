@@ -1,8 +1,12 @@
 //! Requests to the under store that later calls make unnecessary, or could overtake.
 
-use super::{Node, PATIENCE, program::Program, write_back::start, writing::writable_volume};
+use super::{
+    program::Program,
+    write_back::start,
+    writing::writable_volume,
+    *,
+};
 use forebay_testkit::s3::{Effect, Fault, Op};
-use std::time::Duration;
 
 #[test]
 fn a_rename_that_is_taken_back_needs_no_store_and_moves_no_other_file() {
@@ -21,6 +25,19 @@ fn a_rename_that_is_taken_back_needs_no_store_and_moves_no_other_file() {
     assert_eq!(node.object("d/ours").unwrap(), b"ours");
     assert_eq!(node.object("d/theirs").unwrap(), b"theirs");
     program.run("assert open('d/ours').read() == 'ours'");
+}
+
+#[test]
+fn a_removed_name_is_created_exclusively_before_the_store_has_followed() {
+    let (node, at) = start();
+    let mut program = Program::start(&at);
+    program.run("write('file', b'old'); os.listdir('.')");
+    node.flush();
+    let held = node.world.server.inject(Fault::new(Effect::Hold));
+    program.send("os.remove('file'); file = open('file', 'x'); file.write('new'); file.close()");
+    assert_eq!(program.answer_within(PATIENCE).as_deref(), Some("ok"));
+    held.lift();
+    node.await_object("file", b"new");
 }
 
 /// Otherwise it could reach the store after the rename, and bring the old name back.
