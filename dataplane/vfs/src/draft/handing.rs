@@ -10,7 +10,7 @@ use super::{
 use crate::vfs::Vfs;
 use forebay_client::{DraftRecord, Hold, Result, Upload};
 use forebay_types::{
-    AccessChange, Code, FileKind, FileRef, Fingerprint, Ino, PAGE_SIZE, SCRATCH_PREFIX,
+    AccessChange, Attr, Code, FileKind, FileRef, Fingerprint, Ino, PAGE_SIZE, SCRATCH_PREFIX,
 };
 use std::{
     fs::File,
@@ -125,7 +125,9 @@ impl Turn<'_> {
             };
             self.context.worker()?.upload(written.clone(), to).await?
         };
-        let ino = self.publish_or_beside(record, &content, replaces).await?;
+        let ino = self
+            .publish_or_beside(record, &content, replaces, &[])
+            .await?;
         self.edit().set_published(content, revision);
         Ok(ino)
     }
@@ -163,7 +165,10 @@ impl Turn<'_> {
     ) -> Result<Ino> {
         // A successor must not write into what the masters have.
         self.report().await;
-        if let Some(found) = self.own_version(record, hold).await? {
+        let unanswered = self.state.lock().unanswered.clone();
+        if let Some(earlier) = unanswered
+            && let Some(found) = self.published_before(record, &earlier).await?
+        {
             record.attr.ino = found.id.ino;
             record.stored = Some(found.fingerprint);
             let mut state = self.edit();
@@ -176,8 +181,15 @@ impl Turn<'_> {
             .len();
         let content = hold.content.fingerprint(size);
         self.edit().unanswered = Some(file.clone());
+        // A holder that takes this node for lost stores its replica, also one that it has not confirmed, and takes no later
+        // one. Other nodes know the serial number of a published file, and could give their version the same time.
+        let mut own_ns = Vec::new();
+        if !hold.is_safe || record.attr.ino == Ino(0) {
+            own_ns.push(record.attr.mtime_ns);
+            own_ns.extend(self.state.lock().replicated_mtime_ns);
+        }
         let published = self
-            .publish_or_beside(record, &content, record.stored.clone())
+            .publish_or_beside(record, &content, record.stored.clone(), &own_ns)
             .await;
         let mut state = self.edit();
         let ino = match published {
@@ -200,55 +212,33 @@ impl Turn<'_> {
         Ok(ino)
     }
 
-    /// An earlier version of this draft that has its name without its knowledge.
-    async fn own_version(&self, record: &DraftRecord, hold: Hold) -> Result<Option<FileRef>> {
-        let (unanswered, replicated_ns) = {
-            let state = self.state.lock();
-            (state.unanswered.clone(), state.replicated_mtime_ns)
-        };
-        if let Some(earlier) = unanswered {
-            return self.published_before(record, &earlier).await;
-        }
-        // A holder that has stored a replica takes no later one.
-        let may_be_stored = !hold.is_safe && replicated_ns.is_some();
-        let Some((dir, name)) = record.place.as_ref().filter(|_| may_be_stored) else {
+    /// The file that has the name in `record`, if it is one that `may_go`.
+    async fn replaceable(
+        &self,
+        record: &DraftRecord,
+        may_go: impl Fn(&Attr) -> bool,
+    ) -> Result<Option<FileRef>> {
+        let Some((dir, name)) = &record.place else {
             return Ok(None);
         };
         let namespace = self.context.vfs.namespace();
         namespace.catch_up().await?;
-        match namespace.lookup(*dir, name).await?.value {
-            Some(it) if it.serial == record.attr.serial && Some(it.mtime_ns) == replicated_ns => {
-                namespace.file_ref(it.ino, true).await.map(Some)
+        match namespace.lookup(*dir, name).await?.value.filter(may_go) {
+            Some(found) => {
+                let file = namespace.file_ref(found.ino, true).await.ok();
+                Ok(file.filter(|it| it.id.ino == found.ino))
             }
-            _ => Ok(None),
+            None => Ok(None),
         }
     }
 
-    /// The file that has the name in `record`, if it is empty.
-    async fn empty_version(&self, record: &DraftRecord) -> Result<Option<FileRef>> {
-        let Some((dir, name)) = record
-            .place
-            .as_ref()
-            .filter(|_| !self.state.lock().is_claimed)
-        else {
-            return Ok(None);
-        };
-        let namespace = self.context.vfs.namespace();
-        namespace.catch_up().await?;
-        match namespace.lookup(*dir, name).await?.value {
-            Some(it) if it.kind == FileKind::File && it.size == 0 && it.special.is_none() => {
-                let found = namespace.file_ref(it.ino, true).await.ok();
-                Ok(found.filter(|it| it.size() == 0))
-            }
-            _ => Ok(None),
-        }
-    }
-
+    /// `own_ns`: the times of the versions of this draft that another worker may have stored.
     async fn publish_or_beside(
         &self,
         record: &mut DraftRecord,
         content: &Fingerprint,
         replaces: Option<Fingerprint>,
+        own_ns: &[i64],
     ) -> Result<Ino> {
         let without_key = |record: &DraftRecord| DraftRecord {
             key: if record.is_scratch() {
@@ -258,23 +248,31 @@ impl Turn<'_> {
             },
             ..record.clone()
         };
-        let may_replace_empty = replaces.as_ref().is_none_or(|it| it.size == 0);
+        // Lock files are created and emptied by all who want the lock, and nothing is lost with them.
+        let may_replace_empty =
+            replaces.as_ref().is_none_or(|it| it.size == 0) && !self.is_claimed();
+        let serial = record.attr.serial;
+        let may_go = |found: &Attr| {
+            let is_empty =
+                found.kind == FileKind::File && found.size == 0 && found.special.is_none();
+            let is_own = found.serial == serial && own_ns.contains(&found.mtime_ns);
+            is_own || is_empty && may_replace_empty
+        };
         let own = without_key(record);
         let mut published = self.publish(&own, content.clone(), replaces, 0).await;
         let is_conflict =
             |it: &Result<Ino>| it.as_ref().is_err_and(|it| it.code == Code::AlreadyExists);
-        // Lock files are created and emptied by all who want the lock, and nothing is lost with them.
         for _ in 0..EMPTY_VERSIONS {
-            if !(may_replace_empty && is_conflict(&published)) {
+            if !is_conflict(&published) {
                 break;
             }
-            let Some(empty) = self.empty_version(record).await? else {
+            let Some(found) = self.replaceable(record, may_go).await? else {
                 break;
             };
             let mut own = own.clone();
-            own.attr.ino = empty.id.ino;
+            own.attr.ino = found.id.ino;
             published = self
-                .publish(&own, content.clone(), Some(empty.fingerprint), 0)
+                .publish(&own, content.clone(), Some(found.fingerprint), 0)
                 .await;
         }
         let conflict = match published {

@@ -2,7 +2,7 @@
 
 use super::{
     program::Program,
-    write_back::start,
+    write_back::{SOON, start, start_with},
     writing::writable_volume,
     *,
 };
@@ -38,6 +38,29 @@ fn a_removed_name_is_created_exclusively_before_the_store_has_followed() {
     assert_eq!(program.answer_within(PATIENCE).as_deref(), Some("ok"));
     held.lift();
     node.await_object("file", b"new");
+}
+
+#[test]
+fn a_new_file_that_a_holder_has_stored_during_its_close_is_no_conflict() {
+    let (node, at) = start_with(&SOON);
+    let mut program = Program::start(&at);
+    program.run("write('first', b'opens the stream to the holder')");
+    node.await_clean();
+    node.signal_worker(1, Signal::STOP);
+    program.send("write('file', b'only version')");
+    eventually("the origin has the file", PATIENCE, || {
+        node.gauge(0, "dirty_files") == 1
+    });
+    node.signal_worker(0, Signal::STOP);
+    node.signal_worker(1, Signal::CONT);
+    node.await_object("file", b"only version");
+    eventually("the holder has published it", PATIENCE, || {
+        node.gauge(1, "dirty_files") == 0
+    });
+    node.signal_worker(0, Signal::CONT);
+    assert_eq!(program.answer().as_deref(), Some("ok"));
+    node.await_clean();
+    assert_eq!(names(&at), ["file", "first"]);
 }
 
 /// Otherwise it could reach the store after the rename, and bring the old name back.
