@@ -82,7 +82,7 @@ pub(super) fn admit(txn: &Txn, op: &Op) -> Result<(), Fault> {
         no_replace: true,
         ..
     } = op
-        && let Some((code, reason)) = txn.state.locks.refuse_name(txn, None, *parent, name)
+        && let Some((code, reason)) = txn.state.locks.refuse_name(txn, None, *parent, name)?
     {
         return refused(code, reason);
     }

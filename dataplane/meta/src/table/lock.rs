@@ -246,35 +246,43 @@ impl LockTable {
         if tree.has(dir, name)? {
             return Ok(Some(LockPlan::Refused(Code::AlreadyExists, exists(name))));
         }
-        let refusal = self.refuse_name(tree, Some(session), dir, name);
+        let refusal = self.refuse_name(tree, Some(session), dir, name)?;
         Ok(refusal.map(|(code, reason)| LockPlan::Refused(code, reason)))
     }
 
-    /// Why the claims of sessions other than `own` keep a free name from being taken. `Renaming`: the caller must ask again,
-    /// because a session has claimed the whole directory for a moment.
+    /// Why a name that the tree lacks is not free for the session `own`. `Renaming`: the caller must ask again, because another
+    /// session has claimed the whole directory for a moment.
     pub(crate) fn refuse_name(
         &self,
         tree: &impl Tree,
         own: Option<LockSessionId>,
         dir: Ino,
         name: &Name,
-    ) -> Option<(Code, String)> {
-        let is_whole = |name: &Name| {
-            tree.level() >= Level::OUTBOX && name.as_bytes() == Name::PROBE.as_bytes()
-        };
+    ) -> Result<Option<(Code, String)>> {
+        let is_current = tree.level() >= Level::OUTBOX;
+        let twin = link_twin(name).filter(|_| is_current);
+        if twin
+            .as_ref()
+            .map_or(Ok(false), |twin| tree.has(dir, twin))?
+        {
+            return Ok(Some((Code::AlreadyExists, exists(name))));
+        }
+        let is_whole = |name: &Name| is_current && name.as_bytes() == Name::PROBE.as_bytes();
         let others = self
             .holders()
             .filter(|(_, it)| Some(it.state) != own.map(HolderState::Live));
         let claims = others.flat_map(|(_, holder)| &holder.rows.claims);
-        claims
+        let mut claims = claims
             .filter(|(of, _)| *of == dir)
-            .find_map(|(_, claimed)| {
-                if is_whole(claimed) || is_whole(name) {
-                    let reason = "another node is creating files in the directory";
-                    return Some((Code::Renaming, reason.to_owned()));
-                }
-                (claimed == name).then(|| (Code::AlreadyExists, exists(name)))
-            })
+            .map(|(_, claimed)| claimed);
+        Ok(claims.find_map(|claimed| {
+            if is_whole(claimed) || is_whole(name) {
+                let reason = "another node is creating files in the directory";
+                return Some((Code::Renaming, reason.to_owned()));
+            }
+            let is_taken = claimed == name || Some(claimed) == twin.as_ref();
+            is_taken.then(|| (Code::AlreadyExists, exists(name)))
+        }))
     }
 
     fn refuse_growth(&self, node: Option<&str>, own: usize, added: usize) -> Option<LockPlan> {
@@ -299,6 +307,15 @@ impl LockTable {
             format!("{who} can have at most {limit} locks and claimed names: release some first");
         Some(LockPlan::Refused(Code::QuotaExceeded, reason))
     }
+}
+
+/// The other name of the tree that programs see as the same one, because a symbolic link has a suffix there.
+fn link_twin(name: &Name) -> Option<Name> {
+    let own = name.as_bytes();
+    let twin = own
+        .strip_suffix(Name::LINK_SUFFIX)
+        .map_or_else(|| [own, Name::LINK_SUFFIX].concat(), Vec::from);
+    Name::new(twin).ok()
 }
 
 fn exists(name: &Name) -> String {

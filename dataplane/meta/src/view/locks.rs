@@ -24,7 +24,7 @@ impl Meta {
     }
 
     /// Why an operation cannot take a free name, if a lock session has reserved it.
-    pub fn refuse_name(&self, dir: Ino, name: &Name) -> Option<(Code, String)> {
+    pub fn refuse_name(&self, dir: Ino, name: &Name) -> Result<Option<(Code, String)>> {
         self.locks().table.refuse_name(self, None, dir, name)
     }
 }

@@ -58,7 +58,7 @@ fn change(world: &mut World, session: u64, change: LockChange) -> Option<Code> {
 }
 
 fn is_claimed(world: &World, dir: Ino, text: &str) -> bool {
-    world.meta.refuse_name(dir, &name(text)).is_some()
+    world.meta.refuse_name(dir, &name(text)).unwrap().is_some()
 }
 
 fn claim(world: &mut World, session: u64, dir: Ino, text: &str) -> Option<Code> {

@@ -335,7 +335,7 @@ impl WriteThrough {
 
     /// Refuses a name that a program has reserved for a new file, which the under store does not have yet.
     fn check_unclaimed(&self, dir: Ino, name: &Name) -> Result<()> {
-        let refusal = self.meta.refuse_name(dir, name);
+        let refusal = self.meta.refuse_name(dir, name)?;
         refusal.map_or(Ok(()), |(code, reason)| Err(Error::new(code, reason)))
     }
 }

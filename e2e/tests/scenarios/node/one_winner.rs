@@ -80,6 +80,27 @@ fn the_open_files_of_a_new_directory_stay_exclusive_also_under_the_next_fuse_hos
 }
 
 #[test]
+fn a_symbolic_link_competes_for_the_name_that_programs_see() {
+    let node = Node::in_cluster(1, 2);
+    let mut programs = two_programs(&node, "back", &[]);
+    programs[0].run("file = open('open', 'x')");
+    programs[1].send("os.symlink('target', 'open')");
+    assert_eq!(programs[1].answer().unwrap(), "EEXIST");
+    for round in 0..20 {
+        let rival = if round % 2 == 0 {
+            "os.mkdir"
+        } else {
+            "os.mknod"
+        };
+        programs[0].send(&format!("os.symlink('target', '{round}')"));
+        programs[1].send(&format!("{rival}('{round}')"));
+        let mut answers = programs.each_ref().map(|it| it.answer().unwrap());
+        answers.sort();
+        assert_eq!(answers, ["EEXIST", "ok"], "{rival}");
+    }
+}
+
+#[test]
 fn one_node_renames_a_dirty_file_to_a_free_name() {
     let node = Node::in_cluster(1, 2);
     let mut programs = two_programs(&node, "back", &[]);
