@@ -48,6 +48,8 @@ pub(super) struct State {
     pub(super) unanswered: Option<Arc<File>>,
     /// The masters keep other nodes from taking its name until it is published or given up.
     pub(super) is_claimed: bool,
+    /// Its claim may reach the masters after its publication, which then cannot end it.
+    pub(super) has_late_claim: bool,
     /// The first inode of the era in which its directory was found. `None`: a predecessor of this process found it.
     pub(super) placed_in: Option<Ino>,
     /// It was last saved by a `close`.
@@ -165,6 +167,7 @@ impl State {
             dirty: None,
             unanswered: None,
             is_claimed: false,
+            has_late_claim: false,
             placed_in: Some(context.vfs.namespace().lost_below()),
             is_flushed: false,
             is_left_to_outbox: false,
@@ -556,6 +559,11 @@ impl Changing<'_> {
     /// Records why the file cannot be saved.
     pub(crate) fn refuse(self, reason: &str) {
         self.edit().apply(Event::Refused(reason.into()));
+    }
+
+    /// Records that its name is about to get a claim of its own.
+    pub(crate) fn expect_late_claim(self) {
+        self.edit().has_late_claim = true;
     }
 
     /// Records that a `close` or `fsync` returns that.

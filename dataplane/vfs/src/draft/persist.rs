@@ -314,7 +314,8 @@ impl Turn<'_> {
         self.announce(ino);
         let was_claimed = self.end_claim();
         // Publishing ends the claim of a name, unless the file got another one.
-        if let Some(place) = place.filter(|_| was_claimed && record.conflict) {
+        let may_stay = record.conflict || self.state.lock().has_late_claim;
+        if let Some(place) = place.filter(|_| was_claimed && may_stay) {
             self.context.unclaim(&place).await;
         }
         self.publish_attributes((ino, record.clone()), revision)

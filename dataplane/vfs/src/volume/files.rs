@@ -53,16 +53,22 @@ impl Volume {
         }
         let exclusive = place.as_ref().filter(|_| new.is_exclusive);
         let directory = OptionFuture::from(exclusive.map(|_| self.claim_directory(new.dir)));
-        // Held until the draft is in its directory.
         let directory = directory.await.flatten();
-        let claim = async {
-            match exclusive {
-                Some(_) if directory.is_some() => Ok(Some(Claim::OF_DIRECTORY)),
-                Some(place) => self.context.claim(place).await,
-                None => Ok(None),
-            }
+        let claim_name = async |place: Option<&Place>| match place {
+            Some(place) => self.context.claim(place).await,
+            None => Ok(None),
         };
-        let (mut file, claim) = tokio::join!(self.key_and_content(new.dir, &name), claim);
+        let early = claim_name(exclusive.filter(|_| directory.is_none()));
+        let (mut file, mut claim) = tokio::join!(self.key_and_content(new.dir, &name), early);
+        // Held until the draft is in its directory.
+        let mut confirmed = None;
+        if let Some(directory) = directory.filter(|_| file.is_ok()) {
+            confirmed = directory.confirm().await;
+            claim = match confirmed {
+                Some(_) => Ok(Some(Claim::OF_DIRECTORY)),
+                None => claim_name(exclusive).await,
+            };
+        }
         if may_be_taken
             && file
                 .as_ref()
@@ -81,6 +87,7 @@ impl Volume {
             self.context.times.touch(new.dir, now_ns());
         }
         let draft = self.drafts.insert(draft, Some(Role::Writer));
+        drop(confirmed);
         asking.end_in(new.dir);
         Ok(Writer::local(self, draft))
     }

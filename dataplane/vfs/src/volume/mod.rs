@@ -49,8 +49,8 @@
 //! | the lock of a name | it is renamed or removed, or its file is opened for writing |
 //! | a lock owner, then a locked file | a request for a lock is handled, or the file is handed over |
 //! | the opening of an id | a writer opens the file, or saves it at its end |
-//! | the claim of a new directory | a file is created there with `O_EXCL`, or the claim is given up |
 //! | a request for a write lease | a draft is on its way into the directory |
+//! | the claim of a new directory | it is taken or given up, or a draft enters under it |
 //! | `turn` of a draft | it is committed or copied, or its name changes |
 //! | `changing` of its content | shared by writes, exclusive while the content must stand still |
 //! | `reporting` | the worker learns of the dirty copy |

@@ -4,8 +4,9 @@
 //! of a directory that it has just made. Other nodes wait until it gives that up, and claims its open files by name.
 
 use super::shared::Volume;
+use crate::draft::Changing;
 use forebay_client::Result;
-use forebay_types::{Ino, Name};
+use forebay_types::{Code, Ino, Name};
 use parking_lot::Mutex;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::{
@@ -23,7 +24,8 @@ pub(super) enum State {
     /// A single file is claimed by name, so that nodes with one file each never wait.
     Unused,
     Unclaimed,
-    Claimed,
+    /// Since this moment, without a gap.
+    Claimed(Instant),
     /// The masters have refused the claim, or not answered.
     Refused,
 }
@@ -34,6 +36,20 @@ struct NewDirectory {
     state: Arc<tokio::sync::Mutex<State>>,
 }
 
+/// The claim of a directory, which may have ended since.
+pub(super) struct DirectoryClaim {
+    new: NewDirectory,
+    seen: State,
+}
+
+impl DirectoryClaim {
+    /// It lasts while the result lives. `None`: it has ended.
+    pub(super) async fn confirm(self) -> Option<OwnedMutexGuard<State>> {
+        let state = self.new.state.lock_owned().await;
+        (*state == self.seen && Instant::now() < self.new.until).then_some(state)
+    }
+}
+
 #[derive(Default)]
 pub(super) struct NewDirectories(Mutex<HashMap<Ino, NewDirectory>>);
 
@@ -42,7 +58,7 @@ impl NewDirectories {
         let now = Instant::now();
         let mut all = self.0.lock();
         if all.len() == all.capacity() {
-            all.retain(|_, it| now < it.until);
+            all.retain(|_, it| now < it.until || Arc::strong_count(&it.state) > 1);
         }
         let new = NewDirectory {
             until: now + NEW_FOR,
@@ -62,11 +78,12 @@ pub(super) fn probe() -> Name {
 }
 
 impl Volume {
-    /// No other node takes a free name of the directory while the result lives. `None`: the name needs a claim of its own.
-    pub(super) async fn claim_directory(&self, dir: Ino) -> Option<OwnedMutexGuard<State>> {
+    /// Claims a new directory, if that pays. A name that is found free after this call needs no claim of its own, as long as
+    /// [`DirectoryClaim::confirm`] succeeds.
+    pub(super) async fn claim_directory(&self, dir: Ino) -> Option<DirectoryClaim> {
         let session = &self.held().ok()?.session;
         let new = self.new_directories.get(dir)?;
-        let mut state = new.state.clone().lock_owned().await;
+        let mut state = new.state.lock().await;
         if Instant::now() >= new.until {
             return None;
         }
@@ -76,13 +93,17 @@ impl Volume {
             State::Unclaimed if session.hands_over() => {
                 // First, because the masters may grant it although the caller gives up.
                 *state = State::Refused;
-                tokio::spawn(self.clone().share_in_time(dir, new));
+                tokio::spawn(self.clone().share_in_time(dir, new.clone()));
                 session.claim(dir, &probe()).await.ok()?;
-                *state = State::Claimed;
+                *state = State::Claimed(Instant::now());
             }
-            State::Unclaimed | State::Claimed | State::Refused => {}
+            State::Unclaimed | State::Claimed(_) | State::Refused => {}
         }
-        Some(state).filter(|state| **state == State::Claimed)
+        let seen = *state;
+        matches!(seen, State::Claimed(_)).then(|| DirectoryClaim {
+            new: new.clone(),
+            seen,
+        })
     }
 
     /// To be called before an operation that needs a free name, because a claim keeps its own volume out, too.
@@ -91,7 +112,7 @@ impl Volume {
             return Ok(());
         };
         let mut state = new.state.lock().await;
-        if *state == State::Claimed {
+        if let State::Claimed(_) = *state {
             *state = State::Refused;
             self.claim_by_name(dir).await?;
             *state = State::Unclaimed;
@@ -113,24 +134,19 @@ impl Volume {
         }
     }
 
-    /// Replaces the claim of a directory with those of its open files. Can be repeated.
+    /// Replaces the claim of a directory with those of its open files. Can be repeated. It takes no turn of a draft, because
+    /// other nodes must not wait for the worker of this one.
     pub(super) async fn claim_by_name(&self, dir: Ino) -> Result<()> {
         let session = &self.held()?.session;
-        let mut drafts = self.drafts.written_in(dir);
-        drafts.retain(|(_, draft)| draft.is_claimed());
-        for (name, draft) in &drafts {
-            // In its turn, because nothing would end a claim that follows the publication.
-            let claim = draft.in_turn(|it| async move {
-                if it.is_claimed() {
-                    session.claim(dir, name).await?;
-                }
-                Result::Ok(())
-            });
-            match claim.await {
-                // Another node has created the file without `O_EXCL`, or removed the directory.
-                Err(error) if !error.code.is_transient() => {
-                    tracing::debug!(%error, %name, "cannot claim the name of an open file");
-                }
+        for (name, draft) in self.drafts.written_in(dir) {
+            if !draft.is_claimed() {
+                continue;
+            }
+            draft.update(Changing::expect_late_claim).await;
+            match session.claim(dir, &name).await {
+                // It has been published meanwhile, or the directory was removed.
+                Err(error) if matches!(error.code, Code::AlreadyExists | Code::NotFound) => {}
+                Ok(()) if !draft.is_claimed() => session.unclaim(dir, &name).await?,
                 claimed => claimed?,
             }
         }

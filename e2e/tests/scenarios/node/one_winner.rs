@@ -80,6 +80,27 @@ fn the_open_files_of_a_new_directory_stay_exclusive_also_under_the_next_fuse_hos
 }
 
 #[test]
+fn a_stopped_worker_keeps_no_other_node_out_of_a_new_directory() {
+    let node = Node::in_cluster(1, 2);
+    let [mut one, mut other] = two_programs(&node, "back", &[]);
+    let worker = node.worker(0).pid;
+    one.send(&format!(
+        "os.mkdir('d'); files = [open(f'd/{{n}}', 'x') for n in range(3)]; os.kill({worker}, {}); open('d/last', 'x')",
+        Signal::STOP.as_raw()
+    ));
+    eventually("the worker is stopped", PATIENCE, || {
+        fs::read_to_string(format!("/proc/{worker}/status"))
+            .unwrap()
+            .contains("State:\tT")
+    });
+    other.send("os.mkdir('d/other')");
+    let answer = other.answer_within(PATIENCE);
+    node.signal_worker(0, Signal::CONT);
+    assert_eq!(answer.as_deref(), Some("ok"));
+    assert_eq!(one.answer().as_deref(), Some("ok"));
+}
+
+#[test]
 fn a_symbolic_link_competes_for_the_name_that_programs_see() {
     let node = Node::in_cluster(1, 2);
     let mut programs = two_programs(&node, "back", &[]);
