@@ -198,7 +198,7 @@ fn rivals(rng: &mut Rng, mode: Mode) -> Vec<Thread> {
         ];
         match caller {
             Caller::Node(0) => {
-                calls.push((moment(), Call::Create(File::at_top("once.any"), moment())))
+                calls.push((moment(), Call::Create(File::at_top("once.any"), moment())));
             }
             Caller::Node(_) => calls.push((moment(), Call::MakeDir("once.any"))),
             // A bucket can have a file and a directory of one name.
