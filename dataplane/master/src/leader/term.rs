@@ -28,6 +28,7 @@ use forebay_namespace::{
     term::Term,
     tree::Namespace,
 };
+use forebay_proto::NOTICE_PATIENCE;
 use forebay_rpc::Dialer;
 use forebay_service::Shutdown;
 use forebay_types::{Code, Ino, Level};
@@ -35,7 +36,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 /// How often the topology is published without a registration: dead workers leave it.
@@ -91,10 +92,21 @@ pub(crate) struct MasterContext {
 }
 
 impl MasterContext {
+    /// Holds changes of names back for as long as clients could trust a silent leader.
+    fn outwait_predecessor(&self) {
+        let held_back = self.machine.hub().succeed();
+        let peers = self.peers.clone();
+        self.shutdown.spawn(async move {
+            let _ = timeout(NOTICE_PATIENCE, peers.none_is_silent()).await;
+            drop(held_back);
+        });
+    }
+
     /// Starts a term. Afterwards everything in the journal is applied here, and the mount table
     /// agrees with the configuration.
     pub(crate) async fn start_term(&self) -> Result<LeaderTerm> {
         let proposer = &self.proposer;
+        self.outwait_predecessor();
         // A leader installs no snapshot: this stays the state for the whole term.
         let meta = &self.machine.meta();
         if meta.level() < Level::FLOOR {

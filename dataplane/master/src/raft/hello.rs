@@ -3,7 +3,7 @@
 use forebay_proto::v1::{HelloRequest, HelloResponse, raft_client::RaftClient};
 use forebay_rpc::Dialer;
 use forebay_types::Address;
-use std::time::Duration;
+use std::{error::Error as _, future::pending, io, iter::successors, time::Duration};
 use tokio::time::timeout;
 
 /// How long a master may take to answer.
@@ -23,4 +23,19 @@ pub(crate) async fn ask_hello(
     let mut client = RaftClient::new(dialer.channel(address));
     let answer = timeout(TIMEOUT, client.hello(request)).await;
     Some(answer.ok()?.ok()?.into_inner())
+}
+
+/// Resolves when the master at `address` answers, or its machine says that it does not run.
+pub(crate) async fn answer_or_refusal(dialer: &Dialer, address: &Address) {
+    let mut client = RaftClient::new(dialer.channel(address));
+    let Err(status) = client.hello(HelloRequest::default()).await else {
+        return;
+    };
+    let causes = successors(status.source(), |cause| (*cause).source());
+    let is_refused = causes
+        .filter_map(|cause| cause.downcast_ref::<io::Error>())
+        .any(|error| error.kind() == io::ErrorKind::ConnectionRefused);
+    if !is_refused {
+        pending::<()>().await;
+    }
 }

@@ -101,15 +101,20 @@ impl Proposer {
     async fn notify(&self, proposals: &[Proposal], outcomes: &[Outcome]) {
         let hub = self.machine.hub();
         let mut awaited = Vec::new();
+        let mut has_changed_names = false;
         for (proposal, outcome) in proposals.iter().zip(outcomes) {
             let effect = Effect::of(&proposal.command);
             let author = proposal.request.map(|request| request.session);
             let is_move = LazyCell::new(|| effect.is_move(&self.machine.meta()));
             for dir in effect.directories(&outcome.invalidated.entries) {
                 awaited.extend(hub.give_notice(dir, author, || *is_move));
+                has_changed_names = true;
             }
         }
         hub.await_confirmations(awaited).await;
+        if has_changed_names {
+            hub.succession().await;
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Carries raft messages to the other masters: one stream to each, everything that waits in one
 //! message, nothing kept for a master that is away.
 
-use super::hello::{ask_hello, hello};
+use super::hello::{answer_or_refusal, ask_hello, hello};
 use bytes::Bytes;
 use forebay_concurrency::Backoff;
 use forebay_consensus::{ChunkError, Transport};
@@ -15,7 +15,7 @@ use forebay_proto::{
 use forebay_rpc::Dialer;
 use forebay_service::data_dir::DataDir;
 use forebay_types::{Address, Code, Level};
-use futures::{StreamExt, stream};
+use futures::{StreamExt, future::join_all, stream};
 use parking_lot::{Mutex, RwLock};
 use std::{
     collections::BTreeMap,
@@ -145,6 +145,15 @@ impl Peers {
     pub(crate) async fn hello(&self, node: u64) -> Option<HelloResponse> {
         let address = self.links.read().get(&node)?.link.address.clone();
         hello(&self.dialer, &address).await
+    }
+
+    /// Resolves when no other member is silent: each has answered, or does not run.
+    pub(crate) async fn none_is_silent(&self) {
+        let addresses: Vec<_> = (self.links.read().values())
+            .map(|open| open.link.address.clone())
+            .collect();
+        let asked = addresses.iter();
+        join_all(asked.map(|address| answer_or_refusal(&self.dialer, address))).await;
     }
 }
 

@@ -24,6 +24,7 @@ use tokio::{
     sync::Notify,
     time::{Instant, timeout},
 };
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// How often an empty message is sent as a heartbeat while there are few streams …
 const SHORTEST_SILENCE: Duration = Duration::from_secs(2);
@@ -51,6 +52,8 @@ pub(crate) struct Hub {
     state: Mutex<State>,
     /// A notice is no longer awaited.
     confirmed: Notify,
+    /// Is cancelled when no client trusts the stream of an earlier leader any more.
+    succeeded: Mutex<CancellationToken>,
 }
 
 /// A notice for which a change waits.
@@ -177,6 +180,14 @@ impl Hub {
         others.filter_map(notify).collect()
     }
 
+    /// Starts a term. Clients may still trust the stream of a leader that has fallen silent, and get no notice from this one.
+    /// So changes wait until the guard is dropped.
+    pub(crate) fn succeed(&self) -> DropGuard {
+        let succeeded = CancellationToken::new();
+        *self.succeeded.lock() = succeeded.clone();
+        succeeded.drop_guard()
+    }
+
     /// Waits until each notice is confirmed, its stream has ended, or its subscriber counts as silent.
     pub(crate) async fn await_confirmations(&self, mut awaited: Vec<Awaited>) {
         let deadline = Instant::now() + NOTICE_PATIENCE;
@@ -198,6 +209,12 @@ impl Hub {
                 let _ = timeout(HANG_UP, confirmed).await;
             }
         }
+    }
+
+    /// Resolves when the guard of [`Hub::succeed`] is dropped.
+    pub(crate) async fn succession(&self) {
+        let succeeded = self.succeeded.lock().clone();
+        succeeded.cancelled().await;
     }
 
     /// Ends the wait for notices. `has_called`: the subscriber itself has done that.

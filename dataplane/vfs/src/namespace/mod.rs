@@ -436,6 +436,16 @@ impl Namespace {
         self.view.reachability.lost().await;
     }
 
+    /// Whether no master has been reached for so long that nodes no longer wait to see each other's changes.
+    pub(crate) fn is_in_outage(&self) -> bool {
+        self.view.reachability.is_outage()
+    }
+
+    /// Resolves when [`Namespace::is_in_outage`]. Waiting for it has the connection checked.
+    pub(crate) async fn outage(&self) {
+        self.view.reachability.outage().await;
+    }
+
     /// Resolves when [`Namespace::is_cut_off`] differs from `before`.
     pub async fn cut_off_changed(&self, before: bool) {
         self.view.reachability.changed(before).await;

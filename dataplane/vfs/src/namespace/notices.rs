@@ -146,24 +146,27 @@ impl Namespace {
     }
 
     /// Catches up if another writer than `own` may have changed a directory. Returns whether a kernel may have outdated
-    /// names of it. `dir` gives `None` for one that is not known. Without masters, the last known answers serve.
+    /// names of it. `dir` gives `None` for one that is not known. In an outage of the masters, the last known answers serve.
     pub(crate) async fn follow_writers(&self, own: Writer, dir: impl Fn() -> Option<Ino>) -> bool {
         let table = &self.view.notices.table;
         let doubt = || table.read().doubt(own, &dir, Instant::now());
-        let Some(before) = doubt().filter(|_| self.session.is_some() && !self.is_cut_off()) else {
+        let Some(before) = doubt().filter(|_| self.session.is_some() && !self.is_in_outage()) else {
             return false;
         };
-        // Without a stream, nothing is cached.
-        if !self.view.progress.is_broken() {
-            let caught_up = async {
-                tokio::select! {
-                    biased;
-                    () = self.cut_off() => {}
-                    _ = self.catch_up() => {}
-                }
-            };
-            Box::pin(caught_up).await;
-        }
+        let caught_up = async {
+            if self.view.progress.is_broken() {
+                self.view.progress.resumed().await;
+            }
+            self.catch_up().await
+        };
+        let caught_up = async {
+            tokio::select! {
+                biased;
+                () = self.outage() => {}
+                _ = caught_up => {}
+            }
+        };
+        Box::pin(caught_up).await;
         before == Doubt::Notice || doubt().is_some()
     }
 

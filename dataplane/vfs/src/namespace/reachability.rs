@@ -11,6 +11,9 @@ use tokio::{
 /// leader takes less.
 const GRACE: Duration = Duration::from_millis(1500);
 
+/// From then on, nodes no longer wait to see each other's changes. An election or an overload takes less.
+const OUTAGE: Duration = Duration::from_secs(10);
+
 /// A caller that waits this long for an answer has the stream checked.
 const PATIENCE: Duration = Duration::from_millis(300);
 
@@ -55,6 +58,19 @@ impl Reachability {
         sleep(PATIENCE).await;
         self.suspect();
         self.changed(false).await;
+    }
+
+    /// Whether masters have been unreachable for [`OUTAGE`].
+    pub(super) fn is_outage(&self) -> bool {
+        self.is_lost() && self.broken.lock().is_some_and(|at| at.elapsed() >= OUTAGE)
+    }
+
+    /// Resolves when [`Reachability::is_outage`]. Waiting for it has the stream checked.
+    pub(super) async fn outage(&self) {
+        while !self.is_outage() {
+            self.lost().await;
+            sleep(PATIENCE).await;
+        }
     }
 
     /// Resolves when [`Reachability::is_lost`] differs from `before`.

@@ -53,11 +53,11 @@ impl Volume {
         }
     }
 
-    /// Returns whether it has succeeded. Does not wait for masters that are unreachable.
+    /// Returns whether it has succeeded. Does not wait for the end of an outage of the masters.
     pub(super) async fn try_publish(&self, draft: &Arc<Draft>) -> bool {
         let volume = self.clone();
         let draft = draft.clone();
-        if self.namespace().is_cut_off() {
+        if self.namespace().is_in_outage() {
             return false;
         }
         let published = tokio::spawn(async move {
@@ -69,7 +69,7 @@ impl Volume {
         tokio::select! {
             biased;
             published = published => matches!(published, Ok(Ok(()))),
-            () = self.namespace().cut_off() => false,
+            () = self.namespace().outage() => false,
         }
     }
 

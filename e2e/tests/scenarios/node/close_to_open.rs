@@ -135,6 +135,45 @@ fn a_node_that_was_stopped_sees_what_has_returned_without_it() {
     reader.end();
 }
 
+/// A file that a node has open for writing, and the path by which another node has read its old content.
+fn being_rewritten(node: &Node, reader: &Local) -> (fs::File, PathBuf) {
+    let writer = writable_volume(node, "back");
+    let there = reader.mount_point.join("ns/x/file");
+    node.await_workers();
+    eventually("the reader has the old content", PATIENCE, || {
+        fs::read(&there).is_ok_and(|it| it == b"old")
+    });
+    let file = fs::File::create(writer.join("file")).unwrap();
+    file.write_all_at(b"new", 0).unwrap();
+    assert_eq!(fs::read(&there).unwrap(), b"old");
+    (file, there)
+}
+
+#[test]
+fn a_close_is_seen_although_the_leader_is_silent() {
+    /// Longer than a node waits before it shows what it has last known of a read-only Dataset.
+    const SILENCE: Duration = Duration::from_secs(6);
+    for masters in [1, 3] {
+        let node = Node::in_cluster(masters, 2);
+        node.world.put_bytes("x/file", b"old");
+        let reader = other_node(&node, true);
+        let (file, there) = being_rewritten(&node, &reader);
+        let leader = Pid::from_raw(node.leader().pid.cast_signed()).unwrap();
+
+        kill_process(leader, Signal::STOP).unwrap();
+        let (seen, result) = mpsc::channel();
+        thread::spawn(move || {
+            drop(file);
+            seen.send(fs::read_to_string(there))
+        });
+        let during_the_silence = result.recv_timeout(SILENCE);
+        kill_process(leader, Signal::CONT).unwrap();
+
+        let seen = during_the_silence.or_else(|_| result.recv()).unwrap();
+        assert_eq!(seen.unwrap(), "new", "with {masters} masters");
+    }
+}
+
 #[test]
 fn a_directory_stays_usable_if_it_has_moved_away_just_before_its_name_was_replaced() {
     let node = Node::in_cluster(1, 2);

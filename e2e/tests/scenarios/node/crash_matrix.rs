@@ -14,7 +14,6 @@ use super::{
     *,
 };
 use forebay_testkit::{
-    http::{get, metric},
     proc::thread_states,
     process::{Member, wait_for_end},
     s3::{Backend as _, Effect, Fault, FaultHandle, Op, Query, S3Server},
@@ -145,19 +144,7 @@ impl Cluster {
         if self.victim != Victim::Leader {
             return self.node.worker(0).clone();
         }
-        self.leader()
-    }
-
-    fn leader(&self) -> Member {
-        let mut leader = None;
-        eventually("a master leads", RECOVERY, || {
-            leader = self.node.playground.role("master").find(|master| {
-                get(&master.http, "/metrics")
-                    .is_some_and(|(_, all)| metric(&all, "forebay_master_raft_is_leader") > 0.0)
-            });
-            leader.is_some()
-        });
-        leader.unwrap().clone()
+        self.node.leader()
     }
 
     fn pid(&self, member: &Member) -> u32 {
@@ -175,7 +162,7 @@ impl Cluster {
         match moment.waits_for {
             WaitsFor::FuseHost => stop(self.node.process.pid()),
             WaitsFor::Worker => stop(self.pid(self.node.worker(0))),
-            _ if self.mode == Mode::Scratch => stop(self.pid(&self.leader())),
+            _ if self.mode == Mode::Scratch => stop(self.pid(&self.node.leader())),
             WaitsFor::Copy if self.mode == Mode::Back => stop(self.pid(self.node.worker(1))),
             WaitsFor::Copy => hold(Op::Put),
             WaitsFor::Store(op) => hold(op),

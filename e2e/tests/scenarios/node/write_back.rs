@@ -47,6 +47,19 @@ impl Node {
         metric(&answer.unwrap().1, &format!("forebay_worker_{name}")) as u64
     }
 
+    /// Waits until a master leads.
+    pub(super) fn leader(&self) -> Member {
+        let mut leader = None;
+        eventually("a master leads", RECOVERY, || {
+            leader = self.playground.role("master").find(|master| {
+                get(&master.http, "/metrics")
+                    .is_some_and(|(_, all)| metric(&all, "forebay_master_raft_is_leader") > 0.0)
+            });
+            leader.is_some()
+        });
+        leader.unwrap().clone()
+    }
+
     /// How often the first master has got a call.
     pub(super) fn calls(&self, method: &str) -> u64 {
         let master = self.playground.role("master").next().unwrap();
