@@ -256,10 +256,16 @@ fn movers(rng: &mut Rng) -> [Thread; 3] {
         };
         writes.push((Duration::ZERO, write));
     }
-    let away = [(); 4].map(|()| (moment(), Call::RenameDir("here", "there")));
+    // The target exists, so the other node can start its rename during this one.
+    let away = [(); 4].map(|()| {
+        [
+            (moment(), Call::MakeDir("there")),
+            (Duration::ZERO, Call::RenameDir("here", "there")),
+        ]
+    });
     // Tried so often that it follows at once.
     let back = (Duration::from_millis(20), Call::RenameDir("there", "here"));
-    [(0, writes), (0, away.into()), (1, vec![back; 32])].map(|(node, calls)| Thread {
+    [(0, writes), (0, away.concat()), (1, vec![back; 32])].map(|(node, calls)| Thread {
         caller: Caller::Node(node),
         calls,
     })
