@@ -50,7 +50,7 @@ pub use under_store::{Body, Depth, KeyRange, ListPage, Object, PageQuery, Reques
 pub use union::{SecondariesInUse, Union, create_parent, secondary_id};
 pub use writer::{
     Capabilities, ChangedAccess, Checksum, Completed, Content, CopySource, Deletion, LargePart,
-    Leftovers, Limits, ListedPart, ListedUpload, NewObject, PART_SIZE, PROBE_PREFIX, Part,
-    PartContent, Precondition, PropertiesFrom, Property, Relation, StoreWriter, Upload,
+    Leftovers, Limits, ListedPart, ListedUpload, NewDirectory, NewObject, PART_SIZE, PROBE_PREFIX,
+    Part, PartContent, Precondition, PropertiesFrom, Property, Relation, StoreWriter, Upload,
     writer_for_gateway, writer_of,
 };

@@ -185,7 +185,7 @@ impl WriteThrough {
         let mount = self.mount_of(&op).and_then(|mount| self.meta.mount(mount));
         let change = match mount {
             Some(mount) if mount.spec.is_scratch() => None,
-            _ => self.change_store(&op, &Origin::default()).await?,
+            _ => self.change_store(None, &op, &Origin::default()).await?,
         };
         let command = Self::command(op, change.as_ref());
         self.journal.propose(command).await

@@ -14,8 +14,8 @@ use crate::{
 };
 use forebay_meta::{Moved, ObjectCopy, Reply, StoreRename};
 use forebay_proto::v1::Seen;
-use forebay_types::{Access, Attr, Code, FileKind, Ino, Name, Op};
-use forebay_ufs::{Copied, MAX_RENAMED};
+use forebay_types::{Access, Attr, Code, FileKind, Ino, Name, Op, RequestId};
+use forebay_ufs::{Copied, MAX_RENAMED, NewDirectory};
 use std::sync::Arc;
 
 /// Attempts to change a file that others change at the same time.
@@ -35,7 +35,12 @@ pub(super) enum Change {
 
 impl WriteThrough {
     /// `None`: the tree refuses the operation, so the store was not asked.
-    pub(super) async fn change_store(&self, op: &Op, origin: &Origin) -> Result<Option<Change>> {
+    pub(super) async fn change_store(
+        &self,
+        request: Option<RequestId>,
+        op: &Op,
+        origin: &Origin,
+    ) -> Result<Option<Change>> {
         self.check_published(op)?;
         self.check_renamed(op)?;
         for (dir, _) in subject(op).map_or_default(|_| names(op)) {
@@ -46,7 +51,10 @@ impl WriteThrough {
                 parent,
                 name,
                 access,
-            } => self.create_directory(*parent, name, *access, origin).await,
+            } => {
+                self.create_directory(request, (*parent, name), *access, origin)
+                    .await
+            }
             Op::Link { ino, parent, name } => self.link(*ino, *parent, name).await,
             Op::Remove { parent, name } => self.remove(*parent, name, origin.seen).await,
             Op::RemoveDir { parent, name } => self.remove_directory(*parent, name).await,
@@ -79,8 +87,8 @@ impl WriteThrough {
 
     async fn create_directory(
         &self,
-        parent: Ino,
-        name: &Name,
+        request: Option<RequestId>,
+        (parent, name): (Ino, &Name),
         access: Access,
         origin: &Origin,
     ) -> Result<Option<Change>> {
@@ -93,12 +101,16 @@ impl WriteThrough {
         let prefix = prefix_in(&above, name);
         let mount = Self::mount(&above)?;
         check_key(&*self.mounts.store(mount)?, &prefix)?;
-        let is_new = self
-            .runner
-            .create_directory_as(mount, &prefix, access)
-            .await?;
-        // Programs of volumes use `mkdir` as a lock. An earlier attempt may have made the directory.
-        if !is_new && origin.holder != 0 && !origin.is_repeated {
+        let cluster = self.meta.cluster()?.unwrap_or_default().replace('-', "");
+        let mark = request.map(|it| format!("{cluster}s{}n{}", it.session.0, it.sequence));
+        let new = NewDirectory {
+            access,
+            mark: mark.as_deref(),
+            is_repeated: origin.is_repeated,
+        };
+        let is_own = self.runner.create_directory_as(mount, &prefix, new).await?;
+        // Programs of volumes use `mkdir` as a lock.
+        if !is_own && origin.holder != 0 {
             self.sync.compare_surprising(parent, name).await?;
             if self.meta.lookup(parent, name)?.is_some() {
                 return Ok(None);

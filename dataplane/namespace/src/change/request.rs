@@ -78,7 +78,7 @@ impl WriteThrough {
         let made = if is_first {
             self.check_published(&op)?;
             self.confirm(&op, origin.since).await?;
-            self.change_store(&op, &origin).await?
+            self.change_store(Some(request), &op, &origin).await?
         } else {
             None
         };

@@ -7,12 +7,12 @@ use crate::{
     same_bytes::has_same_bytes,
     writer::{
         Capabilities, ChangedAccess, Completed, CopySource, Deletion, Leftovers, ListedPart,
-        ListedUpload, NewObject, Part, PartContent, Precondition, PropertiesFrom, Property,
-        Relation, StoreWriter, Upload, unable,
+        ListedUpload, NewDirectory, NewObject, Part, PartContent, Precondition, PropertiesFrom,
+        Property, Relation, StoreWriter, Upload, unable,
     },
 };
 use async_trait::async_trait;
-use forebay_types::{Access, AccessChange, Code, Fingerprint, Side, object::Receipt};
+use forebay_types::{AccessChange, Code, Fingerprint, Side, object::Receipt};
 use futures::future::try_join;
 
 /// What the stores have under a key.
@@ -339,10 +339,8 @@ impl StoreWriter for Union {
         self.primary_writer().create_directory(prefix).await
     }
 
-    async fn create_directory_as(&self, prefix: &[u8], access: Access) -> Result<bool> {
-        self.primary_writer()
-            .create_directory_as(prefix, access)
-            .await
+    async fn create_directory_as(&self, prefix: &[u8], new: NewDirectory<'_>) -> Result<bool> {
+        self.primary_writer().create_directory_as(prefix, new).await
     }
 
     async fn remove_directory(&self, prefix: &[u8], leftovers: Leftovers) -> Result<()> {

@@ -35,6 +35,16 @@ pub struct ChangedAccess {
     pub version: Option<Fingerprint>,
 }
 
+/// A directory that a program asks for.
+#[derive(Clone, Copy)]
+pub struct NewDirectory<'a> {
+    pub access: Access,
+    /// The same for each attempt of the call; see [`NewObject::mark`].
+    pub mark: Option<&'a str>,
+    /// An earlier attempt may have made it. A file system keeps no marks, and assumes that.
+    pub is_repeated: bool,
+}
+
 /// Changes to an under store. Keys are relative to the URI of its mount.
 ///
 /// An error with a transient code may mean that the change was made although its response was lost.
@@ -150,10 +160,13 @@ pub trait StoreWriter: Send + Sync {
     /// Creates a directory, which stays although it is empty. `prefix` ends in `/`. Succeeds if it exists.
     async fn create_directory(&self, prefix: &[u8]) -> Result<()>;
 
-    /// [`StoreWriter::create_directory`] with a mode and owner, for a program. Returns whether it is new. A directory that
-    /// exists keeps its own.
-    async fn create_directory_as(&self, prefix: &[u8], _access: Access) -> Result<bool> {
-        let marker = NewObject::new(prefix, bytes::Bytes::new(), &Precondition::Absent);
+    /// [`StoreWriter::create_directory`] with a mode and owner, for a program. Returns whether its call has made the
+    /// directory. One that exists keeps its mode and owner.
+    async fn create_directory_as(&self, prefix: &[u8], new: NewDirectory<'_>) -> Result<bool> {
+        let marker = NewObject {
+            mark: new.mark,
+            ..NewObject::new(prefix, bytes::Bytes::new(), &Precondition::Absent)
+        };
         match self.put(marker).await {
             Err(error) if error.code == Code::Stale => Ok(false),
             stored => stored.map(|_| true),

@@ -150,7 +150,8 @@ impl Namespace {
     pub(crate) async fn follow_writers(&self, own: Writer, dir: impl Fn() -> Option<Ino>) -> bool {
         let table = &self.view.notices.table;
         let doubt = || table.read().doubt(own, &dir, Instant::now());
-        let Some(before) = doubt().filter(|_| self.session.is_some() && !self.is_in_outage()) else {
+        let Some(before) = doubt().filter(|_| self.session.is_some() && !self.is_in_outage())
+        else {
             return false;
         };
         let caught_up = async {

@@ -3,9 +3,9 @@
 use super::{Activity, Removal, Request, Runner};
 use crate::{change::fence::Scope, error::Result};
 use forebay_meta::{Command, OutboxStep};
-use forebay_types::{Access, AccessChange, Code, Fingerprint, Level, MountId, Side};
+use forebay_types::{AccessChange, Code, Fingerprint, Level, MountId, Side};
 use forebay_ufs::{
-    ChangedAccess, Copied, Leftovers, Object, is_marker, on_disk, rename_directory,
+    ChangedAccess, Copied, Leftovers, NewDirectory, Object, is_marker, on_disk, rename_directory,
     writer_for_gateway, writer_of,
 };
 use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
@@ -29,12 +29,10 @@ impl Runner {
         &self,
         mount: MountId,
         prefix: &[u8],
-        access: Access,
+        new: NewDirectory<'_>,
     ) -> Result<bool> {
         let store = &*self.mounts.store(mount)?;
-        Ok(writer_of(store)?
-            .create_directory_as(prefix, access)
-            .await?)
+        Ok(writer_of(store)?.create_directory_as(prefix, new).await?)
     }
 
     pub(in crate::change) async fn change_access(

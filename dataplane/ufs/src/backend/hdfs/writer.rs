@@ -15,13 +15,13 @@ use crate::{
     error::{Error, Result},
     retry::{Attempts, Failure, Retry},
     writer::{
-        Capabilities, ChangedAccess, Completed, CopySource, Deletion, Leftovers, Limits, NewObject,
-        Part, PartContent, Precondition, PropertiesFrom, Property, Relation, StoreWriter, Upload,
-        unable,
+        Capabilities, ChangedAccess, Completed, CopySource, Deletion, Leftovers, Limits,
+        NewDirectory, NewObject, Part, PartContent, Precondition, PropertiesFrom, Property,
+        Relation, StoreWriter, Upload, unable,
     },
 };
 use async_trait::async_trait;
-use forebay_types::{Access, AccessChange, Code, Fingerprint, object::Receipt};
+use forebay_types::{AccessChange, Code, Fingerprint, object::Receipt};
 use hdfs_native::{Client, client::FileStatus};
 use std::sync::Arc;
 
@@ -321,14 +321,19 @@ impl StoreWriter for HdfsStore {
         self.tree.create_directory(&self.target(prefix)?).await
     }
 
-    async fn create_directory_as(&self, prefix: &[u8], access: Access) -> Result<bool> {
+    async fn create_directory_as(&self, prefix: &[u8], new: NewDirectory<'_>) -> Result<bool> {
+        let NewDirectory {
+            access,
+            is_repeated,
+            ..
+        } = new;
         let (tree, path) = (&self.tree, &self.target(prefix)?);
         let is_new = tree.status(path).await?.is_none();
         tree.create_directory(path).await?;
         if is_new && let Some(own) = tree.status(path).await? {
             self.set_access(&own, AccessChange::of_new(access)).await?;
         }
-        Ok(is_new)
+        Ok(is_new || is_repeated)
     }
 
     async fn remove_directory(&self, prefix: &[u8], _: Leftovers) -> Result<()> {

@@ -15,13 +15,13 @@ use crate::{
     under_store::UnderStore as _,
     writer::{
         Capabilities, ChangedAccess, Completed, CopySource, Deletion, Leftovers, Limits,
-        ListedPart, ListedUpload, NewObject, PART_SIZE, PROBE_PREFIX, Part, PartContent,
-        Precondition, PropertiesFrom, Property, Relation, StoreWriter, Upload, unable,
+        ListedPart, ListedUpload, NewDirectory, NewObject, PART_SIZE, PROBE_PREFIX, Part,
+        PartContent, Precondition, PropertiesFrom, Property, Relation, StoreWriter, Upload, unable,
     },
 };
 use async_trait::async_trait;
 use forebay_types::{
-    Access, AccessChange, Code, Fingerprint,
+    AccessChange, Code, Fingerprint,
     object::{Receipt, is_encryption},
 };
 use rustix::{
@@ -507,7 +507,12 @@ impl StoreWriter for LocalStore {
         self.change(create).await
     }
 
-    async fn create_directory_as(&self, prefix: &[u8], access: Access) -> Result<bool> {
+    async fn create_directory_as(&self, prefix: &[u8], new: NewDirectory<'_>) -> Result<bool> {
+        let NewDirectory {
+            access,
+            is_repeated,
+            ..
+        } = new;
         let path = self.directory(prefix)?;
         let create = move |store: &LocalStore| {
             let create = || {
@@ -519,7 +524,7 @@ impl StoreWriter for LocalStore {
                 Ok(is_new)
             };
             let is_new = create().map_err(|error| at("create", &path, &error))?;
-            sync_directory_of(&store.root, &path).map(|()| is_new)
+            sync_directory_of(&store.root, &path).map(|()| is_new || is_repeated)
         };
         self.change(create).await
     }
