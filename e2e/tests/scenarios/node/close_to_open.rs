@@ -149,29 +149,35 @@ fn being_rewritten(node: &Node, reader: &Local) -> (fs::File, PathBuf) {
     (file, there)
 }
 
-#[test]
-fn a_close_is_seen_although_the_leader_is_silent() {
+/// What another node reads after a `close` that meets a stopped leader.
+fn read_after_a_close_with_a_silent_leader(masters: u8) -> String {
     /// Longer than a node waits before it shows what it has last known of a read-only Dataset.
     const SILENCE: Duration = Duration::from_secs(6);
-    for masters in [1, 3] {
-        let node = Node::in_cluster(masters, 2);
-        node.world.put_bytes("x/file", b"old");
-        let reader = other_node(&node, true);
-        let (file, there) = being_rewritten(&node, &reader);
-        let leader = Pid::from_raw(node.leader().pid.cast_signed()).unwrap();
+    let node = Node::in_cluster(masters, 2);
+    node.world.put_bytes("x/file", b"old");
+    let reader = other_node(&node, true);
+    let (file, there) = being_rewritten(&node, &reader);
+    let leader = Pid::from_raw(node.leader().pid.cast_signed()).unwrap();
 
-        kill_process(leader, Signal::STOP).unwrap();
-        let (seen, result) = mpsc::channel();
-        thread::spawn(move || {
-            drop(file);
-            seen.send(fs::read_to_string(there))
-        });
-        let during_the_silence = result.recv_timeout(SILENCE);
-        kill_process(leader, Signal::CONT).unwrap();
+    kill_process(leader, Signal::STOP).unwrap();
+    let (seen, result) = mpsc::channel();
+    thread::spawn(move || {
+        drop(file);
+        seen.send(fs::read_to_string(there).unwrap())
+    });
+    let during_the_silence = result.recv_timeout(SILENCE);
+    kill_process(leader, Signal::CONT).unwrap();
+    during_the_silence.or_else(|_| result.recv()).unwrap()
+}
 
-        let seen = during_the_silence.or_else(|_| result.recv()).unwrap();
-        assert_eq!(seen.unwrap(), "new", "with {masters} masters");
-    }
+#[test]
+fn a_close_is_seen_although_the_only_master_stalls() {
+    assert_eq!(read_after_a_close_with_a_silent_leader(1), "new");
+}
+
+#[test]
+fn a_close_under_a_new_leader_is_seen_by_a_node_that_watches_the_old_one() {
+    assert_eq!(read_after_a_close_with_a_silent_leader(3), "new");
 }
 
 #[test]
