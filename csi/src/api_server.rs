@@ -73,10 +73,13 @@ impl ApiServer {
         found.ok()?.ok()
     }
 
-    /// Why no new pod may use a volume. `None` also if that cannot be found out, so that pods start in an outage.
-    pub async fn access_ended(&self, volume: &Volume) -> Option<String> {
-        let mut annotations = self.object_of(volume).await?.metadata.annotations?;
-        annotations.remove(forebay_types::policy::ACCESS_ENDED)
+    /// What the operator has noted on a volume. `None` also if that cannot be found out, so that pods start in an outage.
+    pub async fn annotation(&self, volume: &Volume, name: &str) -> Option<String> {
+        self.object_of(volume)
+            .await?
+            .metadata
+            .annotations?
+            .remove(name)
     }
 
     /// The volume as its PersistentVolume describes it now, or unchanged if that cannot be found out. The operator

@@ -20,6 +20,7 @@ use crate::{
     },
 };
 use forebay_service::{audit::Entry, mount_table::MountTable};
+use forebay_types::policy::{ACCESS_ENDED, NOT_READY};
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
@@ -74,6 +75,12 @@ impl Driver {
                 let undo = plan::unstage(wanted.id(), &staging, None, &seen.table)?;
                 driver.try_to(undo).await;
             }
+            // The FUSE host only knows that the masters lack the directory.
+            if matches!(done, Err(Error::Host(_)))
+                && let Some(why) = driver.api.annotation(&wanted.volume, NOT_READY).await
+            {
+                return Err(plan::Refusal::Precondition(why).into());
+            }
             done
         })
         .await
@@ -106,7 +113,7 @@ impl Driver {
             .get(id)
             .filter(|record| !record.targets.contains_key(&target))
         {
-            if let Some(why) = self.api.access_ended(&record.volume).await {
+            if let Some(why) = self.api.annotation(&record.volume, ACCESS_ENDED).await {
                 return Err(plan::Refusal::Precondition(why).into());
             }
             let writes = record.volume.writable && !flags.contains(&Flag::Ro);

@@ -257,8 +257,8 @@ impl Applier {
                 let key = Key::new("", name);
                 self.merge(Kind::PersistentVolume, &key, &forget).await
             }
-            VolumeAction::EndAccess(name, why) => {
-                let mark = json!({"metadata": {"annotations": {forebay_types::policy::ACCESS_ENDED: why}}});
+            VolumeAction::Annotate(name, key, text) => {
+                let mark = json!({"metadata": {"annotations": {*key: text}}});
                 self.merge(Kind::PersistentVolume, &Key::new("", name), &mark)
                     .await
             }

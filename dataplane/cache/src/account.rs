@@ -1,12 +1,12 @@
-//! Accounts for the cached bytes of each mount, and for those whose first home is this worker.
+//! Accounts for the cached bytes of each mount and claim, and for those whose first home is this worker.
 //!
 //! The home of an extent depends on the topology, which the store does not know; it is given a
 //! [`HomeRule`]. The result is kept with each file, one bit per extent, so that pages are
 //! subtracted as they were added.
 
-use crate::{Store, Summary, budget::Budget, file::pages::PageSet};
+use crate::{CachedFile, Store, Summary, budget::Budget, file::pages::PageSet};
 use forebay_types::{
-    FileId, MountId, PageIndex,
+    Claim, FileId, MountId, PageIndex,
     page::{self, EXTENT_PAGES, EXTENT_SIZE, PAGE_SIZE, in_blocks},
 };
 use parking_lot::RwLock;
@@ -21,13 +21,44 @@ use std::{
 /// Whether this worker is the first home of the extent of a file at an offset.
 pub type HomeRule = Arc<dyn Fn(FileId, u64) -> bool + Send + Sync>;
 
-/// Cached bytes of a mount.
+/// The files of a mount that count against one tenant: those of a claim, or those outside of claims.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Share {
+    pub mount: MountId,
+    pub claim: Option<Claim>,
+}
+
+impl From<MountId> for Share {
+    fn from(mount: MountId) -> Share {
+        Share { mount, claim: None }
+    }
+}
+
+/// Cached bytes of a share.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct MountBytes {
+pub struct ShareBytes {
     /// In all cached pages.
     pub cached: u64,
-    /// In extents whose first home is this worker.
+    /// In those of files that were replaced or removed.
+    pub outdated: u64,
+    /// In extents of the other files whose first home is this worker.
     pub home: u64,
+}
+
+/// Where the bytes of a file are counted within its mount.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Booking {
+    pub(crate) claim: Option<Claim>,
+    pub(crate) is_outdated: bool,
+}
+
+impl Booking {
+    pub(crate) fn share(&self, mount: MountId) -> Share {
+        Share {
+            mount,
+            claim: self.claim.clone(),
+        }
+    }
 }
 
 /// The extents of a file whose first home is this worker, one bit each.
@@ -85,7 +116,7 @@ const PARTIAL_BYTES: u64 = 48;
 pub(crate) struct Accounts {
     /// What the [`Budget`] has spent.
     memory: Arc<AtomicU64>,
-    mounts: RwLock<BTreeMap<MountId, Account>>,
+    shares: RwLock<BTreeMap<Share, Account>>,
     /// See [`Store::next_generation`].
     pub(crate) generation: AtomicU32,
 }
@@ -95,6 +126,7 @@ struct Account {
     cached: AtomicU64,
     /// The same in whole blocks.
     occupied: AtomicU64,
+    outdated: AtomicU64,
     home: AtomicU64,
 }
 
@@ -102,7 +134,7 @@ impl Accounts {
     pub(crate) fn new(budget: &Budget) -> Accounts {
         Accounts {
             memory: Arc::clone(&budget.used),
-            mounts: RwLock::default(),
+            shares: RwLock::default(),
             generation: AtomicU32::new(0),
         }
     }
@@ -117,55 +149,92 @@ impl Accounts {
     }
 
     /// A file has gained `bytes`, of which `home` are at home here.
-    pub(crate) fn add(&self, mount: MountId, bytes: u64, home: u64) {
-        self.with(mount, |account| {
-            account.cached.fetch_add(bytes, Relaxed);
-            account.occupied.fetch_add(in_blocks(bytes), Relaxed);
-            account.home.fetch_add(home, Relaxed);
+    pub(crate) fn add(&self, mount: MountId, booking: &Booking, bytes: u64, home: u64) {
+        self.change(mount, booking, [bytes, home], |figure, by| {
+            figure.fetch_add(by, Relaxed)
         });
     }
 
-    pub(crate) fn subtract(&self, mount: MountId, bytes: u64, home: u64) {
-        self.with(mount, |account| {
-            account.cached.fetch_sub(bytes, Relaxed);
-            account.occupied.fetch_sub(in_blocks(bytes), Relaxed);
-            account.home.fetch_sub(home, Relaxed);
+    pub(crate) fn subtract(&self, mount: MountId, booking: &Booking, bytes: u64, home: u64) {
+        self.change(mount, booking, [bytes, home], |figure, by| {
+            figure.fetch_sub(by, Relaxed)
         });
     }
 
-    fn with(&self, mount: MountId, change: impl Fn(&Account)) {
-        if let Some(account) = self.mounts.read().get(&mount) {
-            return change(account);
+    fn change(
+        &self,
+        mount: MountId,
+        booking: &Booking,
+        [bytes, home]: [u64; 2],
+        change: fn(&AtomicU64, u64) -> u64,
+    ) {
+        let book = |account: &Account| {
+            change(&account.cached, bytes);
+            change(&account.occupied, in_blocks(bytes));
+            if booking.is_outdated {
+                change(&account.outdated, bytes);
+            } else {
+                change(&account.home, home);
+            }
+        };
+        let share = booking.share(mount);
+        if let Some(account) = self.shares.read().get(&share) {
+            return book(account);
         }
-        change(self.mounts.write().entry(mount).or_default());
+        book(self.shares.write().entry(share).or_default());
     }
 
-    /// The cached bytes of these mounts together, in whole blocks.
-    pub(crate) fn occupied(&self, mounts: &[MountId]) -> u64 {
-        let accounts = self.mounts.read();
-        let accounts = mounts.iter().filter_map(|mount| accounts.get(mount));
+    /// The cached bytes of these shares together, in whole blocks.
+    pub(crate) fn occupied(&self, shares: &[Share]) -> u64 {
+        let accounts = self.shares.read();
+        let accounts = shares.iter().filter_map(|share| accounts.get(share));
         accounts.map(|account| account.occupied.load(Relaxed)).sum()
     }
 
     /// Drops the accounts of some mounts, unless they still have cached bytes.
     pub(crate) fn forget(&self, mounts: impl Fn(MountId) -> bool) {
         let empty = |account: &Account| account.cached.load(Relaxed) == 0;
-        let mut accounts = self.mounts.write();
-        accounts.retain(|mount, account| !mounts(*mount) || !empty(account));
+        let mut accounts = self.shares.write();
+        accounts.retain(|share, account| !mounts(share.mount) || !empty(account));
     }
 }
 
 impl Store {
-    /// The cached bytes of each mount.
-    pub fn mounts(&self) -> BTreeMap<MountId, MountBytes> {
-        let accounts = self.accounts.mounts.read();
-        let bytes = |account: &Account| MountBytes {
+    /// The cached bytes of each share.
+    pub fn shares(&self) -> BTreeMap<Share, ShareBytes> {
+        let accounts = self.accounts.shares.read();
+        let bytes = |account: &Account| ShareBytes {
             cached: account.cached.load(Relaxed),
+            outdated: account.outdated.load(Relaxed),
             home: account.home.load(Relaxed),
         };
         let rows = accounts.iter();
-        rows.map(|(mount, account)| (*mount, bytes(account)))
+        rows.map(|(share, account)| (share.clone(), bytes(account)))
             .collect()
+    }
+
+    /// Notes that a file was replaced or removed. Returns its cached bytes, if it has any. A restart forgets that.
+    pub fn outdate(&self, id: FileId) -> Option<u64> {
+        let file = self.find(id)?;
+        self.rebook(&file, |booking| booking.is_outdated = true);
+        Some(file.cached_bytes())
+    }
+
+    /// Changes where the bytes of a file are counted. Its state must not be locked.
+    pub(crate) fn rebook(&self, file: &CachedFile, change: impl FnOnce(&mut Booking)) {
+        let mut state = file.state.lock();
+        let former = state.booking.clone();
+        change(&mut state.booking);
+        if state.booking == former {
+            return;
+        }
+        let bytes = state.pages.bytes(file.size());
+        let home = state.homes.bytes(&state.pages, file.size());
+        self.accounts.subtract(file.mount(), &former, bytes, home);
+        self.accounts.add(file.mount(), &state.booking, bytes, home);
+        drop(state);
+        self.update_tenants_of(&former.share(file.mount()), file);
+        self.update_tenants(file);
     }
 
     /// Replaces the rule for homes. For files already cached, `change` gives the new answer from
@@ -188,7 +257,8 @@ impl Store {
             let [before, now] =
                 [&state.homes, &homes].map(|homes| homes.bytes(&state.pages, file.size()));
             if now != before {
-                self.accounts.add(file.mount(), 0, now.wrapping_sub(before));
+                self.accounts
+                    .add(file.mount(), &state.booking, 0, now.wrapping_sub(before));
             }
             state.homes = homes;
             state.count_copies(&file);

@@ -105,7 +105,7 @@ impl Store {
         if self.contains(id) {
             return Err(Error::Busy(id));
         }
-        let _share = self.admit_bytes(mount, size)?;
+        let _share = self.admit_bytes(&self.share_of(reference), size)?;
         if !tier.reserve(size) {
             tier.want(size);
             return Err(Error::NoSpace(size));

@@ -1,7 +1,7 @@
 //! What limits the cache beside the bytes of its tiers: memory, inodes, and the share of one file.
 
 use crate::{
-    CachedFile, Error, Store, TierStatus,
+    Bound, CachedFile, Error, Store, TierStatus,
     maintenance::evict::Need,
     policy::order::{Class, Order},
     rules::{Description, Rank},
@@ -82,7 +82,7 @@ impl Store {
         let usage = tier.usage();
         fits(usage.taken, usage.limit, &tier.order)
             && self
-                .tenants_of(file.mount())
+                .tenants_of(&file.share())
                 .iter()
                 .all(|tenant| fits(tenant.taken(&self.accounts), tenant.limit(), &tenant.order))
     }
@@ -96,7 +96,7 @@ impl Store {
         else {
             return true;
         };
-        let (usage, tenants) = (tier.usage(), self.tenants_of(reference.mount));
+        let (usage, tenants) = (tier.usage(), self.tenants_of(&self.share_of(reference)));
 
         let order = match tenants
             .iter()
@@ -132,7 +132,7 @@ impl Store {
         let usage = tier.usage();
         fits(usage.taken, usage.limit)
             && self
-                .tenants_of(file.mount())
+                .tenants_of(&file.share())
                 .iter()
                 .all(|tenant| fits(tenant.taken(&self.accounts), tenant.limit()))
     }
@@ -154,25 +154,41 @@ impl Store {
     }
 
     /// See [`TierStatus::bound`]. The figures are rough, so that the text seldom changes.
-    fn bound_of(&self, tier: &Tier) -> Option<String> {
+    fn bound_of(&self, tier: &Tier) -> Option<Bound> {
         let is_reached = |taken: u64, limit| !self.watermarks.is_low(taken + taken / 8, limit);
         let usage = tier.usage();
         if tier.files() == 0 {
             return None;
         }
         if is_reached(usage.taken, usage.limit) {
-            return (tier.used() < tier.occupied() / 2)
-                .then(|| "it is full, because each file takes a block of 4 KiB".to_owned());
+            return (tier.used() < tier.occupied() / 2).then(|| Bound {
+                cause: "it is full, because each file takes a block of 4 KiB",
+                remedy: "raise its quota, or pack tiny files into larger ones".to_owned(),
+            });
         }
         if is_reached(tier.files(), tier.max_files()) {
-            return Some(
-                "the inodes of its disk limit the files: format it with more, or as XFS".to_owned(),
-            );
+            return Some(Bound {
+                cause: "the inodes of its disk limit the files",
+                remedy: "format it with more, or as XFS".to_owned(),
+            });
         }
-        is_reached(self.budget.used(), self.budget.limit).then(|| {
-let (room, occupied) = self.tiers.iter().fold((0, 1), |(room, occupied), tier| (room + tier.usage().limit, occupied + tier.occupied()));
-let times = (self.budget.used() as f64 / self.budget.limit as f64 * room as f64 / occupied as f64).ceil() as u64;
-let times = times.max(2).next_multiple_of(1 << times.max(4).ilog2().saturating_sub(2));
-format!("memory limits the files: give the worker {times} times as much to fill its tiers (a budget of {})", ByteSize(self.budget.limit.saturating_mul(times))) })
+        is_reached(self.budget.used(), self.budget.limit).then(|| self.bound_by_memory())
+    }
+
+    fn bound_by_memory(&self) -> Bound {
+        let room: u64 = self.tiers.iter().map(|tier| tier.usage().limit).sum();
+        let occupied: u64 = self.tiers.iter().map(|tier| tier.occupied()).sum();
+        let spent = self.budget.used() as f64 / self.budget.limit as f64;
+        let times = (spent * room as f64 / (occupied + 1) as f64).ceil() as u64;
+        let times = times
+            .max(2)
+            .next_multiple_of(1 << times.max(4).ilog2().saturating_sub(2));
+        let budget = ByteSize(self.budget.limit.saturating_mul(times));
+        Bound {
+            cause: "memory limits the files",
+            remedy: format!(
+                "give the worker {times} times as much to fill its tiers (a budget of {budget})"
+            ),
+        }
     }
 }

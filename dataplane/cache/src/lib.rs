@@ -33,7 +33,7 @@ mod table;
 mod tenant;
 mod tier;
 
-pub use account::{HomeRule, MountBytes};
+pub use account::{HomeRule, Share, ShareBytes};
 pub use config::{PolicyKind, StoreConfig, TierConfig};
 pub use error::Error;
 pub use file::{CachedFile, lease::Lease, writer::PageWriter};
@@ -44,8 +44,8 @@ pub use only_copy::{
     unsent::{Unsent, UnsentFiles},
 };
 pub use rules::RankRule;
-pub use status::{Counters, TierStatus};
+pub use status::{Bound, Counters, TierStatus};
 pub use store::Store;
 pub use survey::Summary;
-pub use tenant::{ReachedLimits, TenantConfig};
+pub use tenant::{TenantConfig, TenantStatus};
 pub use tier::layout;

@@ -4,14 +4,14 @@
 //! same with any number of them. The key that this needs is kept in the index, not in memory.
 
 use crate::{
-    CachedFile, Store, Summary,
+    CachedFile, Share, Store, Summary,
     file::{Cause, FileState},
     index::{Index, Origin},
     maintenance::evict::AHEAD_ROUNDS,
 };
 use forebay_kv::Batch;
 use forebay_types::{
-    FileId, FileRef, Media, Medium, MountId, Proof,
+    Claim, FileId, FileRef, Media, Medium, MountId, Proof,
     caching::{CacheSettings, Treatment},
     page::EXTENT_SIZE,
 };
@@ -29,6 +29,11 @@ pub(crate) struct Rules {
 impl Rules {
     pub(crate) fn media(&self, mount: MountId) -> Media {
         self.mounts.get(&mount).map_or(Media::ALL, |it| it.media)
+    }
+
+    /// The claim that has a key.
+    pub(crate) fn claim(&self, mount: MountId, key: Option<&[u8]>) -> Option<Claim> {
+        self.mounts.get(&mount)?.claims.around(key?).cloned()
     }
 }
 
@@ -185,10 +190,20 @@ impl Store {
             &rules,
         );
         let is_recorded = state.recorded;
+        let claim = rules.claim(file.mount(), Some(&reference.key));
         drop((state, rules));
+        self.rebook(file, |booking| booking.claim = claim);
         if is_recorded {
             self.redescribed.lock().push(file.id());
             self.enlist(file);
+        }
+    }
+
+    /// The share against which a file counts.
+    pub fn share_of(&self, file: &FileRef) -> Share {
+        Share {
+            mount: file.mount,
+            claim: self.rules.read().claim(file.mount, Some(&file.key)),
         }
     }
 
@@ -273,6 +288,7 @@ impl Store {
         let origin = description.origin.as_deref().cloned().or(origin);
         let key = origin.as_ref().map(|origin| origin.key.as_slice());
         description.assess((file.id(), file.mount(), file.size()), key, &rules);
+        let claim = rules.claim(file.mount(), key);
         let is_refused = was_admitted && !description.treatment.is_admitted;
         let has_moved = description.is_in_memory != was_in_memory;
         if has_moved {
@@ -281,6 +297,7 @@ impl Store {
         let may_stay = media.contains(state.tier.medium) && (state.pinned || !is_refused);
         let is_recorded = state.recorded;
         drop((state, rules));
+        self.rebook(file, |booking| booking.claim = claim);
         if has_moved && is_recorded {
             let mut batch = Batch::default();
             Index::delete_origin(&mut batch, file.id());

@@ -16,8 +16,14 @@ pub struct TierStatus {
     pub files: u64,
     /// Why the tier is out of service, or can hold next to nothing.
     pub fault: Option<String>,
-    /// What keeps `used` far below the quota, and the remedy.
-    pub bound: Option<String>,
+    pub bound: Option<Bound>,
+}
+
+/// What keeps the used bytes of a tier far below its quota.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Bound {
+    pub cause: &'static str,
+    pub remedy: String,
 }
 
 /// Counted since the store was opened.

@@ -5,7 +5,7 @@
 //! is held during disk calls.
 
 use crate::{
-    CachedFile, Counters, DirtyFiles, Error, Lease, PageWriter, ScratchFiles, StoreConfig,
+    CachedFile, Counters, DirtyFiles, Error, Lease, PageWriter, ScratchFiles, Share, StoreConfig,
     TierConfig, UnsentFiles,
     account::{Accounts, HomeExtents, HomeRule},
     budget::Budget,
@@ -69,7 +69,7 @@ pub struct Store {
     pub(crate) untrimmed: Mutex<Vec<FileId>>,
     pub(crate) accounts: Arc<Accounts>,
     /// The limits that apply to each mount.
-    pub(crate) tenants: RwLock<BTreeMap<MountId, Vec<Arc<Tenant>>>>,
+    pub(crate) tenants: RwLock<BTreeMap<Share, Vec<Arc<Tenant>>>>,
     pub(crate) rules: RwLock<Rules>,
     /// Files whose key the index lacks.
     pub(crate) redescribed: Mutex<Vec<FileId>>,
@@ -194,7 +194,7 @@ impl Store {
             (Arc::clone(&state.tier), state.class())
         };
         tier.order.lock().touch(id, class);
-        for tenant in self.tenants_of(file.mount()) {
+        for tenant in self.tenants_of(&file.share()) {
             tenant.order.lock().touch(id, class);
         }
     }
@@ -265,10 +265,10 @@ impl Store {
     }
 
     /// Whether [`Store::writer`] would find room for `bytes` now, without eviction. Reserves nothing.
-    pub fn has_room(&self, mount: MountId, bytes: u64) -> bool {
-        let mut tiers = self.capacities(self.media(mount)).into_iter();
+    pub fn has_room(&self, share: &Share, bytes: u64) -> bool {
+        let mut tiers = self.capacities(self.media(share.mount)).into_iter();
         tiers.any(|tier| tier.healthy && tier.free >= bytes)
-            && self.admit_bytes(mount, bytes).is_ok()
+            && self.admit_bytes(share, bytes).is_ok()
     }
 
     pub fn lease(self: &Arc<Self>, file: &Arc<CachedFile>) -> Lease {
@@ -303,7 +303,7 @@ impl Store {
         if !self.may_grow(file, bytes) || !self.admit_while_loading(bytes) {
             return Err(Error::Declined(id));
         }
-        let share = self.admit_bytes(file.mount(), bytes)?;
+        let share = self.admit_bytes(&file.share(), bytes)?;
         let media = self.media(file.mount());
         let (tier, disk) = {
             let mut state = file.state.lock();

@@ -1,10 +1,11 @@
-//! Limits the cached and the pinned bytes of groups of mounts: those of a namespace, and those of a Dataset with a quota. A
+//! Limits the cached and the pinned bytes of groups of shares: those of a namespace, and those of a Dataset with a quota. A
 //! group at its limit evicts its own files, by the policy of the tiers, and nobody else's.
 
 use crate::{
-    CachedFile, Error, Store, account::Accounts, maintenance::evict::Need, policy::order::Order,
+    CachedFile, Error, Share, Store, account::Accounts, maintenance::evict::Need,
+    policy::order::Order,
 };
-use forebay_types::{FileId, MountId};
+use forebay_types::FileId;
 use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,23 +15,25 @@ use std::{
     },
 };
 
-/// Mounts that share limits.
+/// Files with common limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TenantConfig {
-    pub mounts: Vec<MountId>,
+    pub shares: Vec<Share>,
     /// Most bytes that are cached or being written.
     pub cache: u64,
     /// Most bytes of pinned files. A lower limit unpins nothing.
     pub pinned: u64,
 }
 
-/// The limits that a tenant has reached.
+/// What a tenant with limits uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ReachedLimits {
+pub struct TenantStatus {
+    pub cached: u64,
+    pub pinned: u64,
     /// Its files had to make room for each other, and have taken half of the limit ever since.
-    pub cache: bool,
+    pub is_full: bool,
     /// A pin was refused, and none was released since.
-    pub pinned: bool,
+    pub has_refused_pin: bool,
 }
 
 pub(crate) struct Tenant {
@@ -100,19 +103,19 @@ impl Store {
         // Quotas first, because what they evict counts for the namespace, too.
         let configs = quotas.into_iter().map(|config| (config, false));
         for (config, is_reported) in configs.chain(limits.into_iter().map(|it| (it, true))) {
-            let known = config.mounts.first().map(|mount| self.tenants_of(*mount));
+            let known = config.shares.first().map(|share| self.tenants_of(share));
             let mut known = known.into_iter().flatten();
             let known = known.find(|it| it.config == config && it.is_reported == is_reported);
             let tenant = known.unwrap_or_else(|| {
-                changed.extend(config.mounts.iter().copied());
+                changed.extend(config.shares.iter().map(|share| share.mount));
                 Tenant::new(
                     config,
                     is_reported,
                     Order::new(&self.policies, self.budget.charge()),
                 )
             });
-            for mount in &tenant.config.mounts {
-                all.entry(*mount).or_default().push(tenant.clone());
+            for share in &tenant.config.shares {
+                all.entry(share.clone()).or_default().push(tenant.clone());
             }
         }
         *self.tenants.write() = all;
@@ -125,33 +128,36 @@ impl Store {
         self.signal.raise();
     }
 
-    /// For each mount of a namespace with limits, those that it has reached.
-    pub fn reached_limits(&self) -> BTreeMap<MountId, ReachedLimits> {
-        let reached = |(mount, tenants): (&MountId, &Vec<Arc<Tenant>>)| {
+    /// For each share of a namespace with limits, what that namespace uses.
+    pub fn tenant_statuses(&self) -> BTreeMap<Share, TenantStatus> {
+        let status = |(share, tenants): (&Share, &Vec<Arc<Tenant>>)| {
             let tenant = tenants.iter().find(|tenant| tenant.is_reported)?;
-            let reached = ReachedLimits {
-                cache: tenant.is_full.load(Relaxed),
-                pinned: tenant.pins.lock().has_refused,
+            let pins = tenant.pins.lock();
+            let status = TenantStatus {
+                cached: self.accounts.occupied(&tenant.config.shares),
+                pinned: pins.bytes,
+                is_full: tenant.is_full.load(Relaxed),
+                has_refused_pin: pins.has_refused,
             };
-            Some((*mount, reached))
+            Some((share.clone(), status))
         };
-        self.tenants.read().iter().filter_map(reached).collect()
+        self.tenants.read().iter().filter_map(status).collect()
     }
 
-    pub(crate) fn tenants_of(&self, mount: MountId) -> Vec<Arc<Tenant>> {
-        self.tenants.read().get(&mount).cloned().unwrap_or_default()
+    pub(crate) fn tenants_of(&self, share: &Share) -> Vec<Arc<Tenant>> {
+        self.tenants.read().get(share).cloned().unwrap_or_default()
     }
 
-    /// Fails with `NoSpace`, and requests maintenance, if the mount may not cache `bytes` more.
-    pub(crate) fn admit_bytes(&self, mount: MountId, bytes: u64) -> Result<Reservation, Error> {
+    /// Fails with `NoSpace`, and requests maintenance, if the share may not cache `bytes` more.
+    pub(crate) fn admit_bytes(&self, share: &Share, bytes: u64) -> Result<Reservation, Error> {
         let mut reservation = Reservation {
             tenants: Vec::new(),
             bytes,
         };
-        for tenant in self.tenants_of(mount) {
+        for tenant in self.tenants_of(share) {
             let reserved = tenant.reserved.fetch_add(bytes, Relaxed) + bytes;
             reservation.tenants.push(tenant.clone());
-            if self.accounts.occupied(&tenant.config.mounts) + reserved > tenant.config.cache {
+            if self.accounts.occupied(&tenant.config.shares) + reserved > tenant.config.cache {
                 // What cannot fit is no reason to evict.
                 if reserved <= tenant.config.cache {
                     tenant.wanted.fetch_max(reserved, Relaxed);
@@ -163,9 +169,9 @@ impl Store {
         Ok(reservation)
     }
 
-    /// Counts a file as pinned, unless its mount may pin no more.
+    /// Counts a file as pinned, unless its tenant may pin no more.
     pub(crate) fn admit_pin(&self, file: &CachedFile) -> Result<(), Error> {
-        for tenant in self.tenants_of(file.mount()) {
+        for tenant in self.tenants_of(&file.share()) {
             let mut pins = tenant.pins.lock();
             if !pins.sizes.contains_key(&file.id())
                 && pins.bytes + file.size() > tenant.config.pinned
@@ -182,27 +188,33 @@ impl Store {
 
     /// Records that a file has got or lost pages or its pin. Its state must not be locked.
     pub(crate) fn update_tenants(&self, file: &CachedFile) {
-        for tenant in self.tenants_of(file.mount()) {
+        self.update_tenants_of(&file.share(), file);
+    }
+
+    /// [`Store::update_tenants`] for the tenants of a share, which the file may have left.
+    pub(crate) fn update_tenants_of(&self, share: &Share, file: &CachedFile) {
+        for tenant in self.tenants_of(share) {
             let mut order = tenant.order.lock();
             let state = file.state.lock();
-            if state.pinned && !state.retired {
+            let is_own = state.booking.claim == share.claim;
+            if is_own && state.pinned && !state.retired {
                 tenant.pins.lock().add(file);
             } else {
                 tenant.pins.lock().remove(file.id());
             }
-            order.place(file.id(), state.place(file));
+            order.place(file.id(), state.place(file).filter(|_| is_own));
         }
     }
 
     /// Brings tenants at their limit down to the low watermark of it.
     pub(crate) fn evict_tenants(&self, leased: &mut Vec<FileId>) {
         let tenants = self.tenants.read().clone();
-        for (mount, tenants) in tenants {
+        for (share, tenants) in tenants {
             for tenant in tenants
                 .iter()
-                .filter(|it| it.config.mounts.first() == Some(&mount))
+                .filter(|it| it.config.shares.first() == Some(&share))
             {
-                let cached = self.accounts.occupied(&tenant.config.mounts);
+                let cached = self.accounts.occupied(&tenant.config.shares);
                 let (limit, wanted) = (tenant.config.cache, tenant.wanted.swap(0, Relaxed));
                 if cached + wanted > limit {
                     tenant.is_full.store(true, Relaxed);
@@ -230,7 +242,7 @@ impl Tenant {
 
     /// Bytes that are cached or being written.
     pub(crate) fn taken(&self, accounts: &Accounts) -> u64 {
-        accounts.occupied(&self.config.mounts) + self.reserved.load(Relaxed)
+        accounts.occupied(&self.config.shares) + self.reserved.load(Relaxed)
     }
 
     fn new(config: TenantConfig, is_reported: bool, order: Order) -> Arc<Tenant> {

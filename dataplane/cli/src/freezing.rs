@@ -32,13 +32,13 @@ pub(crate) async fn await_frozen(master: &Master, mount: &MountSpec) -> Result<(
             eprintln!("{path}: {status}");
             break;
         }
-        if let Some(why) = status
+        if let Some((cause, remedy)) = status
             .trouble()
             .filter(|_| status.state() == State::Lost || !status.error.is_empty())
         {
             return Err(Error::new(
                 Code::Stale,
-                format!("{path}: {}", shown(why.as_bytes())),
+                format!("{path}: {}: {remedy}", shown(cause.as_bytes())),
             ));
         }
         if last_line.elapsed() >= PROGRESS_INTERVAL {

@@ -54,29 +54,14 @@ fn hits(c: &WorkerCounters) -> (u64, u64) {
     (c.opens_whole, opens)
 }
 
-/// What to say if workers are gone that hold scratch files.
-pub(crate) fn lost_scratch(report: &ReportResponse) -> Option<String> {
-    let files: u64 = report.usage.iter().map(|mount| mount.lost_files).sum();
-    let text = "scratch files are on workers that are gone: start those again, or remove the files";
-    (files > 0).then(|| format!("{files} {text}"))
-}
-
 fn print(report: &ReportResponse) {
     println!("cluster     {}", report.cluster);
-    if !report.loss.is_empty() {
-        println!(
-            "lost        {}; see 'forebay release-lost --help'",
-            report.loss
-        );
+    let problems = forebay_health::problems(report);
+    if problems.is_empty() {
+        println!("health      ok");
     }
-    if let Some(lost) = lost_scratch(report) {
-        println!("scratch     {lost}");
-    }
-    if !report.disk_warning.is_empty() {
-        println!(
-            "disk        {}: enlarge the disk, or remove a mount",
-            report.disk_warning
-        );
+    for problem in problems {
+        println!("health      {}: {problem}", problem.reason);
     }
     println!("inodes      {}", report.inodes);
     println!("journal     index {}", report.journal_index);
@@ -104,15 +89,15 @@ fn print(report: &ReportResponse) {
         &[3, 4, 5, 6],
     );
     for worker in &report.workers {
-        let id = worker.worker.as_ref().map_or(0, |w| w.id);
         for tier in &worker.tiers {
-            let status = if tier.fault.is_empty() {
-                "ok"
-            } else {
-                &tier.fault
+            let status = match () {
+                () if worker.is_dead => "down",
+                () if !tier.fault.is_empty() => "failed",
+                () if !tier.bound.is_empty() => "full",
+                () => "ok",
             };
             tiers.add_row([
-                &format!("{id:016x}"),
+                &shown(worker.name.as_bytes()),
                 &tier.medium,
                 &tier.dir,
                 &output::size(tier.used),
@@ -124,18 +109,6 @@ fn print(report: &ReportResponse) {
         }
     }
     output::print(&tiers);
-    for (id, tiers) in report
-        .workers
-        .iter()
-        .map(|it| (it.worker.as_ref().map_or(0, |w| w.id), &it.tiers))
-    {
-        for tier in tiers.iter().filter(|tier| !tier.bound.is_empty()) {
-            println!(
-                "limit       {} of worker {id:016x}: {}",
-                tier.medium, tier.bound
-            );
-        }
-    }
     println!();
     if !report.mounts.is_empty() {
         print_mounts(report);
@@ -202,7 +175,12 @@ fn print_mounts(report: &ReportResponse) {
             &output::size(usage.bytes),
             &usage.unlisted.to_string(),
             &output::size(usage.unique_bytes),
-            &output::percent(usage.unique_bytes, usage.bytes),
+            &(output::percent(usage.unique_bytes, usage.bytes)
+                + if usage.unlisted > 0 && usage.unique_bytes > 0 {
+                    " of known"
+                } else {
+                    ""
+                }),
             &output::size(usage.cached_bytes),
             &output::percent(
                 usage.bytes_read.saturating_sub(usage.bytes_missed),
@@ -219,13 +197,10 @@ fn print_mounts(report: &ReportResponse) {
             .options
             .get(COMMIT)
             .map(|commit| format!("commit {commit}"));
-        for line in commit.into_iter().chain(
-            usage
-                .frozen
-                .iter()
-                .flat_map(|it| [Some(it.to_string()), it.trouble()])
-                .flatten(),
-        ) {
+        for line in commit
+            .into_iter()
+            .chain(usage.frozen.as_ref().map(ToString::to_string))
+        {
             println!("{}: {}", mount.path, shown(line.as_bytes()));
         }
         if let Some(dirty) = &usage.dirty {
@@ -242,25 +217,14 @@ fn print_mounts(report: &ReportResponse) {
             );
         }
         if let Some(it) = &usage.moving {
-            let (left, colon) = (
-                output::size(it.bytes_left),
-                if it.error.is_empty() { "" } else { ": " },
-            );
             println!(
-                "{}: {} files, {left} left to move to the {} store, {} sources kept, {} hidden{colon}{}",
+                "{}: {} files, {} left to move to the {} store, {} sources kept, {} hidden",
                 mount.path,
                 it.files_left,
+                output::size(it.bytes_left),
                 it.to,
                 it.sources_kept,
                 it.files_hidden,
-                shown(it.error.as_bytes())
-            );
-        }
-        if usage.stale_since_ns > 0 {
-            println!(
-                "{}: under store unreachable since {}; names and attributes may be outdated",
-                mount.path,
-                output::time(usage.stale_since_ns)
             );
         }
     }
@@ -297,16 +261,7 @@ fn rename_progress(rename: &BackgroundRename) -> Vec<u8> {
     } else {
         format!("{copied} objects copied")
     };
-    let failing = if rename.error.is_empty() {
-        ""
-    } else {
-        "; retrying after: "
-    };
-    let rest = format!(
-        " since {}: {done}{failing}{}",
-        output::time(rename.since_ns),
-        rename.error
-    );
+    let rest = format!(" since {}: {done}", output::time(rename.since_ns));
     [
         b"renaming ".as_slice(),
         &rename.from,
@@ -375,6 +330,7 @@ fn json(report: &ReportResponse) -> serde_json::Value {
                 .collect();
             serde_json::json!({
                 "id": format!("{:016x}", w.worker.as_ref().map_or(0, |w| w.id)),
+                "name": w.name,
                 "address": w.worker.as_ref().map(|w| w.address.clone()),
                 "heartbeat_age_ms": w.heartbeat_age_ms,
                 "tiers": tiers,
@@ -426,8 +382,12 @@ fn json(report: &ReportResponse) -> serde_json::Value {
         })
     });
     let mounts: Vec<_> = mounts.collect();
+    let health = forebay_health::problems(report).into_iter().map(|it| {
+        serde_json::json!({ "reason": it.reason.to_string(), "object": it.object.to_string(), "cause": it.cause, "remedy": it.remedy })
+    });
     serde_json::json!({
         "cluster": report.cluster,
+        "health": health.collect::<Vec<_>>(),
         "disk_warning": Some(&report.disk_warning).filter(|text| !text.is_empty()),
         "loss": Some(&report.loss).filter(|loss| !loss.is_empty()),
         "inodes": report.inodes,

@@ -4,6 +4,7 @@
 //! The stream is opened by the first call, and reopened by the first call after it broke. Calls in
 //! flight then fail with `Unavailable`, and the caller may repeat them.
 
+use forebay_concurrency::waiting_for;
 use forebay_proto::{
     MAX_BATCH, MAX_BATCH_BYTES,
     convert::{code_of, status, to_any_voter},
@@ -164,7 +165,10 @@ impl Calls {
         };
         let (waiter, answer) = oneshot::channel();
         self.send(call, waiter);
-        match answer.await.map_err(|_| ended())?? {
+        match waiting_for("the masters", answer)
+            .await
+            .map_err(|_| ended())??
+        {
             AnswerKind::Refusal(refusal) => Err(refusal.into()),
             answer => Ok(answer),
         }

@@ -195,7 +195,7 @@ pub trait LocalWorker: Send + Sync + 'static {
     }
 
     /// Counts bytes that were read from [`Homes`]. Never blocks.
-    fn count_streamed(&self, _mount: MountId, _bytes: u64) {}
+    fn count_streamed(&self, _file: &FileRef, _bytes: u64) {}
 
     /// Opens a file that is whole here under this tag. After any error, use its reference.
     async fn open_tagged(&self, _id: FileId, _tag: Tag) -> Result<LocalFile> {

@@ -19,6 +19,7 @@ pub struct Author {
     pub base: u64,
     pub seen: Option<v1::Seen>,
     pub seen_source: Option<v1::Seen>,
+    pub user: Option<u32>,
 }
 
 /// Called before each attempt to apply an operation. A permanent error ends the attempts.
@@ -146,6 +147,7 @@ impl Session {
                         base: author.map_or(0, |it| it.base),
                         seen: author.and_then(|it| it.seen),
                         seen_source: author.and_then(|it| it.seen_source),
+                        user: author.and_then(|it| it.user),
                         ..operation_to_wire(id, op.clone())
                     };
                     let calls = self.master.calls();

@@ -12,6 +12,9 @@ use crate::{
     seqpacket::{MAX_PACKET, Packet, Socket},
 };
 use backon::{BackoffBuilder, Retryable};
+use bytes::Bytes;
+use forebay_concurrency::waiting_for;
+use forebay_proto::v1::local_reuse::Streamed;
 use forebay_proto::v1::{
     LocalIdentify, LocalRequest, LocalResponse, LocalReuse, LocalWrites, local_request::Call,
 };
@@ -34,6 +37,8 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+/// Streamed files in one packet, each with a key of up to 1 KiB.
+const STREAMED: usize = 16;
 /// Reopened files are reported with the next open that asks the worker, or after this long. A message for each would slow
 /// down the fastest opens.
 const REUSE_DELAY: Duration = Duration::from_millis(100);
@@ -57,8 +62,8 @@ pub struct SocketWorker {
     connection: Mutex<Connection>,
     /// Leases of files that were reopened, and not reported yet.
     reused: Mutex<Vec<LeaseId>>,
-    /// Bytes from other workers by mount, which are reported with them.
-    streamed: Mutex<BTreeMap<u32, u64>>,
+    /// Bytes from other workers by mount and key, which are reported with them.
+    streamed: Mutex<BTreeMap<(u32, Bytes), u64>>,
     has_reused: Notify,
     events: mpsc::Sender<LeaseEvent>,
     taken: Mutex<Option<mpsc::Receiver<LeaseEvent>>>,
@@ -166,10 +171,21 @@ impl SocketWorker {
         let leases: Vec<u64> = reused
             .filter_map(|lease| self.worker_lease(lease).ok())
             .collect();
-        let socket = self.connection.lock().socket.clone();
         let streamed = std::mem::take(&mut *self.streamed.lock());
-        if let Some(socket) = socket.filter(|_| !leases.is_empty() || !streamed.is_empty()) {
-            self.tell(socket, Call::Reuse(LocalReuse { leases, streamed }));
+        let Some(socket) = self.connection.lock().socket.clone() else {
+            return;
+        };
+        let tell = |leases, streamed| {
+            self.tell(socket.clone(), Call::Reuse(LocalReuse { leases, streamed }))
+        };
+        if !leases.is_empty() {
+            tell(leases, Vec::new());
+        }
+        let streamed: Vec<_> = (streamed.into_iter())
+            .map(|((mount, key), bytes)| Streamed { mount, key, bytes })
+            .collect();
+        for part in streamed.chunks(STREAMED) {
+            tell(Vec::new(), part.to_vec());
         }
     }
 
@@ -395,7 +411,8 @@ impl SocketWorker {
             }
             return Err(self.failed(&error.to_string()));
         }
-        let answer = answer.await.map_err(|_| self.failed("connection lost"));
+        let answer = waiting_for("the worker of its node", answer).await;
+        let answer = answer.map_err(|_| self.failed("connection lost"));
         drop(waiting);
         let (response, fd) = answer?;
         match u8::try_from(response.code) {

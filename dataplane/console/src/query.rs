@@ -17,7 +17,7 @@ pub fn encode(bytes: &[u8]) -> String {
     percent_encode(bytes, ESCAPED).to_string()
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Query(BTreeMap<String, Vec<u8>>);
 
 impl Query {
@@ -64,7 +64,14 @@ impl Query {
             .transpose()
     }
 
-    /// The same query with another value, which is encoded already.
+    /// A copy in which a parameter has these bytes.
+    pub(crate) fn and(&self, key: &str, value: &[u8]) -> Query {
+        let mut query = self.clone();
+        query.0.insert(key.to_owned(), value.to_vec());
+        query
+    }
+
+    /// The URL of this query with another value, which is encoded already.
     pub(crate) fn with(&self, key: &str, value: &str) -> String {
         let others = self
             .0

@@ -130,7 +130,18 @@ async fn answer(backend: &dyn Backend, request: &Parts) -> Result<Response<Strin
         "datasets" => form.of(&datasets::list(scope, query).await?, pages::datasets),
         "dataset" => form.of(&datasets::details(scope, query).await?, pages::dataset),
         "files" => form.of(&files::browse(scope, query).await?, pages::files),
-        "search" => form.of(&files::search(scope, query).await?, pages::search),
+        "search" => match files::search(scope, query).await {
+            Err(Refusal {
+                status: status @ StatusCode::BAD_REQUEST,
+                message,
+            }) if !form.is_json => {
+                let view = files::empty(scope, &scope.path(query)?);
+                let mut response = html(pages::invalid_search(&view, query, &message));
+                *response.status_mut() = status;
+                response
+            }
+            found => form.of(&found?, pages::search),
+        },
         "explain" => form.of(&explain(scope, query).await?, |view, _| {
             pages::explain(view)
         }),
@@ -227,7 +238,7 @@ mod tests {
                 get(1, route)
                     .await
                     .body()
-                    .contains("no master leads cache/new"),
+                    .contains("cache/new: no master leads"),
                 "{route}"
             );
         }

@@ -87,6 +87,8 @@ pub struct Dataset {
     pub name: String,
     /// Its directory in the tree of the cluster. The caller may see everything below.
     pub path: String,
+    /// It stands for a claim of a StorageClass, whose directory is in a Dataset that the caller may be unable to see.
+    pub is_claim: bool,
     pub problems: Vec<Problem>,
     pub pods: Vec<Pod>,
     pub warmups: Vec<Warmup>,
@@ -100,12 +102,11 @@ impl Dataset {
     }
 }
 
-/// A condition that needs attention.
+/// A condition of Kubernetes that needs attention.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
     /// In CamelCase.
     pub reason: String,
-    /// What is wrong; after the last colon, what to do.
     pub message: String,
 }
 

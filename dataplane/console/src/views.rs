@@ -40,6 +40,20 @@ pub struct Overview {
     pub cached_bytes: u64,
     pub history: Vec<Minute>,
     pub datasets: Paged<DatasetRow>,
+    #[serde(default)]
+    pub limits: Vec<LimitRow>,
+}
+
+/// One limit of a namespace.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct LimitRow {
+    pub namespace: String,
+    pub cluster: String,
+    /// As in `spec.limits` of the CacheCluster.
+    pub name: String,
+    pub limit: u64,
+    /// Bytes are those of the worker that has most. Requests are only known while they reach the limit.
+    pub used: Option<u64>,
 }
 
 /// A problem with its remedy.
@@ -119,9 +133,13 @@ pub struct FileRow {
     pub name: String,
     pub id: String,
     pub is_directory: bool,
+    /// Of a directory with `cached_bytes`: that of the files below it.
     pub size: u64,
     pub mtime_ns: i64,
     pub cached_bytes: Option<u64>,
+    /// A directory has more files than these figures count.
+    #[serde(default)]
+    pub is_partial: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -165,7 +183,7 @@ pub struct TopRow {
 pub struct WorkerRow {
     pub name: String,
     pub cluster: String,
-    /// Without Kubernetes, the host name. Empty if it is unknown.
+    /// The same as `name`.
     #[serde(default)]
     pub node: String,
     #[serde(default)]
@@ -199,6 +217,9 @@ pub struct TierRow {
     pub used_bytes: u64,
     pub quota_bytes: u64,
     pub fault: String,
+    /// What has filled it before its quota.
+    #[serde(default)]
+    pub bound: String,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -223,6 +244,8 @@ pub struct Usage {
     /// The 50 largest.
     pub unread: Vec<Unread>,
     pub predictions: Vec<Prediction>,
+    #[serde(default)]
+    pub limits: Vec<LimitRow>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -21,6 +21,12 @@ macro_rules! ops {
             $(#[doc = concat!("`", $text, "`")] $name,)*
         }
 
+        impl Op {
+            pub(crate) fn name(self) -> &'static str {
+                OPS[self as usize].1
+            }
+        }
+
         const OPS: &[(Op, &str)] = &[$((Op::$name, $text)),*];
     };
 }
@@ -38,6 +44,7 @@ ops! {
     ReadDir = "readdir",
     ReleaseDir = "releasedir",
     GetXattr = "getxattr",
+    Lock = "lock",
     Other = "other",
 }
 

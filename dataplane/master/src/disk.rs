@@ -3,7 +3,6 @@
 //! The measure is what the master takes of the space that it could have, so others on a shared disk count only by what
 //! they leave.
 
-use crate::raft::{node_id, proposer::Proposer, transport::Peers};
 use forebay_meta::{Command, Meta};
 use forebay_namespace::error::{Error, Result};
 use forebay_proto::v1::{call::What, operation::Op};
@@ -28,7 +27,6 @@ const FULL_PERCENT: u32 = 85;
 /// The disk is measured again before it could be full at this many bytes a second, within these limits.
 const FASTEST_GROWTH: f64 = 1e9;
 const INTERVAL: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(5)];
-const PEERS_INTERVAL: Duration = Duration::from_secs(30);
 /// Mounts in the warning.
 const NAMED: usize = 3;
 
@@ -111,6 +109,11 @@ impl Disk {
         }
     }
 
+    /// The percentages of the other masters, by their numbers.
+    pub(crate) fn set_others(&self, others: BTreeMap<u64, u32>) {
+        *self.others.lock() = others;
+    }
+
     /// About the fullest master; `own` is the number of this one.
     pub(crate) fn warning(&self, own: u64, meta: &Meta) -> Option<String> {
         let all = self
@@ -143,23 +146,6 @@ impl Disk {
             "master {master} takes {percent} % of its disk, and refuses new names from {FULL_PERCENT} % on{}",
             largest.concat()
         ))
-    }
-}
-
-/// Asks the other masters about their disks. Never ends.
-pub(crate) async fn watch_others(proposer: Arc<Proposer>, peers: Arc<Peers>) {
-    loop {
-        let mut others = BTreeMap::new();
-        for member in proposer.raft().members() {
-            others.extend(
-                peers
-                    .hello(member.id)
-                    .await
-                    .map(|answer| (node_id::master_of(member.id), answer.disk_percent)),
-            );
-        }
-        *proposer.disk().others.lock() = others;
-        sleep(PEERS_INTERVAL).await;
     }
 }
 

@@ -73,6 +73,7 @@ mod locks;
 mod metrics;
 mod raft;
 pub mod recovery;
+mod report;
 mod rpc;
 mod upgrade;
 mod workers;
@@ -215,16 +216,24 @@ impl Master {
                 metrics: metrics.clone(),
                 shutdown: shutdown.clone(),
             });
+            let reporter = report::Reporter {
+                authorizer: authorizer.clone(),
+                leadership: leadership.clone(),
+                proposer: proposer.clone(),
+            };
+            if config.http.is_some() {
+                shutdown.spawn(reporter.clone().export(metrics.clone()));
+            }
             server::serve(
                 server,
                 metadata,
                 RegistryService {
-                    authorizer: authorizer.clone(),
+                    authorizer,
                     leadership: leadership.clone(),
                     metrics: metrics.clone(),
                 },
                 AdminService {
-                    authorizer,
+                    reporter,
                     policy_turn: tokio::sync::Mutex::default(),
                     dialer: dialer.clone(),
                     checkpoints: checkpoints.clone(),

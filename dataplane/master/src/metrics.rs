@@ -1,21 +1,34 @@
 //! The metrics of the master.
 
 use crate::insight::metrics::DatasetMetrics;
+use forebay_health::Problem;
 use forebay_namespace::metrics::AtPath;
+use parking_lot::Mutex;
 use prometheus_client::{
     encoding::EncodeLabelSet,
     metrics::{counter::Counter, family::Family, gauge::Gauge},
     registry::Registry,
 };
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(crate) struct Call {
     pub(crate) method: &'static str,
 }
 
+/// Most objects with a series for one reason.
+const OBJECTS_PER_REASON: usize = 100;
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OfProblem {
+    reason: String,
+    object: String,
+}
+
 #[derive(Clone)]
 pub(crate) struct Metrics {
+    problems: Family<OfProblem, Gauge>,
+    exported_problems: Arc<Mutex<HashSet<OfProblem>>>,
     calls: Family<Call, Counter>,
     pub(crate) namespace: Arc<forebay_namespace::metrics::Metrics>,
     pub(crate) datasets: DatasetMetrics,
@@ -39,6 +52,8 @@ pub(crate) struct Metrics {
 impl Metrics {
     pub(crate) fn new() -> Metrics {
         Metrics {
+            problems: Family::default(),
+            exported_problems: Arc::default(),
             calls: Family::default(),
             namespace: Arc::default(),
             datasets: DatasetMetrics::default(),
@@ -65,6 +80,8 @@ impl Metrics {
         self.datasets.register(registry);
         let r = registry.sub_registry_with_prefix("forebay_master");
         r.register("calls", "gRPC calls by method", self.calls.clone());
+        let help = "1 for each problem of the cluster, as the console shows it; only on the leader";
+        r.register("problems", help, self.problems.clone());
         r.register("workers_live", "Live workers", self.workers_live.clone());
         let help = "Files opened in a mount, since the workers started; only on the leader";
         r.register("mount_opens", help, self.mount_opens.clone());
@@ -107,6 +124,26 @@ impl Metrics {
             self.mount_opens.get_or_create(&path).set(opens as i64);
             self.mount_hits.get_or_create(&path).set(hits as i64);
         }
+    }
+
+    /// `problems` are ordered by reason.
+    pub(crate) fn record_problems(&self, problems: &[Problem]) {
+        let named = problems.chunk_by(|a, b| a.reason == b.reason);
+        let named = named.flat_map(|same| same.iter().take(OBJECTS_PER_REASON));
+        let series = named.map(|it| OfProblem {
+            reason: it.reason.to_string(),
+            object: it.object.to_string(),
+        });
+        let (series, mut exported): (HashSet<_>, _) =
+            (series.collect(), self.exported_problems.lock());
+        // A series that a scrape misses would restart the time of its alert.
+        for ended in exported.difference(&series) {
+            self.problems.remove(ended);
+        }
+        for labels in &series {
+            self.problems.get_or_create(labels).set(1);
+        }
+        *exported = series;
     }
 
     pub(crate) fn record_raft(&self, status: &forebay_consensus::Status) {

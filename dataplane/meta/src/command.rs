@@ -8,15 +8,17 @@ use crate::{
         freeze::FrozenList,
         lock::LockCommand,
         outbox::OutboxStep,
+        policy::Share,
         relocation::Relocate,
         rename::{RenameStep, StoreRename},
+        roster::KnownWorker,
         warmup::{Following, WarmupEnd, WarmupSpec},
     },
 };
 use bytes::Bytes;
 use forebay_types::{
     Access, AccessPolicy, Details, Fingerprint, Ino, Level, MountId, MountSpec, Name, Op,
-    RequestId, ScratchContent, SetAttr, SigningKey, object::Packed,
+    RequestId, ScratchContent, SetAttr, SigningKey, WorkerId, object::Packed,
 };
 use serde::{Deserialize, Serialize};
 
@@ -269,6 +271,10 @@ pub enum Command {
         key: Bytes,
         step: OutboxStep,
     },
+    /// Records or removes the shares of tenants in mounts with claims, by path.
+    CountShares(Vec<(String, Option<Share>)>),
+    /// Records or forgets workers that should run.
+    ChangeRoster(Vec<(WorkerId, Option<KnownWorker>)>),
 }
 
 impl Command {
@@ -298,7 +304,10 @@ impl Command {
     pub fn level(&self) -> Level {
         // No wildcard: a new command must name a level that no release has.
         match self {
-            Command::Ahead { .. } | Command::Outbox { .. } => Level::OUTBOX,
+            Command::Ahead { .. }
+            | Command::Outbox { .. }
+            | Command::CountShares(_)
+            | Command::ChangeRoster(_) => Level::OUTBOX,
             Command::SetTopAccess { .. } | Command::ChangedAccess { .. } => Level::STORED_ACCESS,
             Command::UpsertEntries { entries, .. } | Command::FinishSync { entries, .. }
                 if entries.iter().any(|entry| entry.kind.access().is_some()) =>

@@ -42,9 +42,10 @@ pub use table::{
     freeze::{Freeze, FrozenList},
     lock::{HolderState, LockChange, LockCommand, LockHolder, LockPlan, LockRows, LockTable},
     outbox::{Moment, OutboxRow, OutboxStep, SendFailure, Sent, Wanted},
-    policy::StoredPolicy,
+    policy::{Share, StoredPolicy},
     relocation::{Relocate, Relocation, RelocationState},
     rename::{BackgroundRename, Moved, ObjectCopy, RenameStep, StoreRename},
+    roster::KnownWorker,
     usage::Usage,
     warmup::{Following, Warmup, WarmupEnd, WarmupPosition, WarmupSpec},
 };

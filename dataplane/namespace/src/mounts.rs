@@ -19,7 +19,7 @@ use probe::probe;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
     sync::Notify,
-    time::{Instant, sleep, timeout},
+    time::{sleep, timeout},
 };
 
 mod access;
@@ -61,8 +61,7 @@ pub struct Mounts {
     /// There is one master. Several may have different endpoints in their environments.
     is_alone: bool,
     stores: Mutex<BTreeMap<MountId, OpenStore>>,
-    /// When a store last passed a health check, and what that has found.
-    healthy: Mutex<BTreeMap<MountId, (Instant, Health)>>,
+    checked: Mutex<BTreeMap<MountId, health::Checked>>,
 }
 
 /// A store with the settings that it was opened with.
@@ -78,7 +77,7 @@ impl Mounts {
             changed: Notify::new(),
             secondaries: SecondariesInUse::default(),
             stores: Mutex::default(),
-            healthy: Mutex::default(),
+            checked: Mutex::default(),
         }
     }
 
@@ -318,7 +317,7 @@ impl Mounts {
         }
         journal.propose(Command::Unmount { mount }).await?;
         self.stores.lock().remove(&mount);
-        self.doubt(mount);
+        self.forget_health(mount);
         Ok(())
     }
 
@@ -343,7 +342,7 @@ impl Mounts {
         self.adopt(id, &row.spec, &store)?;
         stores.retain(|id, _| self.meta.mount(*id).is_some());
         stores.insert(id, (row.spec, store.clone()));
-        self.doubt(id);
+        self.forget_health(id);
         Ok(store)
     }
 
@@ -435,7 +434,7 @@ impl Mounts {
         {
             self.adopt(id, spec, &store)?;
             self.stores.lock().insert(id, (row.spec, store));
-            self.doubt(id);
+            self.forget_health(id);
         }
         Ok(())
     }

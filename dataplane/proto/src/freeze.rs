@@ -5,7 +5,7 @@ use std::fmt;
 
 impl FreezeStatus {
     /// What needs attention, and what to do.
-    pub fn trouble(&self) -> Option<String> {
+    pub fn trouble(&self) -> Option<(String, &'static str)> {
         let FreezeStatus {
             name,
             error,
@@ -13,14 +13,17 @@ impl FreezeStatus {
             ..
         } = self;
         match self.state() {
-            State::Lost => Some(format!(
-                "the masters have lost the list that was frozen as {name}: set frozen to another name to list the store as it is now, or restore a backup that has it"
+            State::Lost => Some((
+                format!("the masters have lost the list that was frozen as {name}"),
+                "set frozen to another name to list the store as it is now, or restore a backup that has it",
             )),
-            State::Freezing if !error.is_empty() => {
-                Some(format!("cannot finish freezing as {name}: {error}"))
-            }
-            _ if *changed > 0 => Some(format!(
-                "the store no longer has {changed} of the files frozen as {name}: see 'forebay fs problems', or set frozen to another name"
+            State::Freezing if !error.is_empty() => Some((
+                format!("cannot finish freezing as {name}: {error}"),
+                "correct that, and the listing is retried",
+            )),
+            _ if *changed > 0 => Some((
+                format!("the store no longer has {changed} of the files frozen as {name}"),
+                "see 'forebay fs problems', or set frozen to another name",
             )),
             _ => None,
         }

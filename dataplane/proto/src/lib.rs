@@ -4,6 +4,7 @@ pub mod access;
 pub mod attr;
 pub mod convert;
 mod dirty;
+mod free;
 mod freeze;
 mod lock;
 pub mod operation;

@@ -63,18 +63,23 @@ impl From<v1::AccessPolicy> for AccessPolicy {
     }
 }
 
+impl From<Limits> for v1::Limits {
+    fn from(limits: Limits) -> v1::Limits {
+        v1::Limits {
+            cache: limits.cache,
+            pinned: limits.pinned,
+            files: limits.files,
+            mounts: limits.mounts,
+            requests: limits.requests,
+        }
+    }
+}
+
 pub fn limits_to_wire(limits: &TenantLimits) -> BTreeMap<String, v1::Limits> {
-    let tenants = limits.0.iter().map(|(tenant, l)| {
-        let limits = v1::Limits {
-            cache: l.cache,
-            pinned: l.pinned,
-            files: l.files,
-            mounts: l.mounts,
-            requests: l.requests,
-        };
-        (tenant.clone(), limits)
-    });
-    tenants.collect()
+    let tenants = limits.0.iter();
+    tenants
+        .map(|(tenant, limits)| (tenant.clone(), (*limits).into()))
+        .collect()
 }
 
 pub fn limits_from_wire(limits: &BTreeMap<String, v1::Limits>) -> TenantLimits {

@@ -156,7 +156,7 @@ impl<C: PartialEq> MountSpec<C> {
             && scope.map_or(level >= Level::OUTBOX, |scope| scope == LOCKS_CLUSTER)
     }
 
-    /// The tenant whose limits apply.
+    /// The tenant whose limits apply, except in its [claims](crate::Claims).
     pub fn tenant(&self) -> &str {
         tenant_of(self.path.as_bytes())
     }

@@ -9,6 +9,8 @@ pub const GATEWAYS: &str = "gateway:";
 
 /// The annotation of a PersistentVolume that no new pod may use, with the reason.
 pub const ACCESS_ENDED: &str = "forebay.io/access-ended";
+/// The annotation of a PersistentVolume whose Dataset is not ready, with the reason.
+pub const NOT_READY: &str = "forebay.io/not-ready";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessPolicy {

@@ -28,6 +28,7 @@ pub mod namespace;
 mod outage;
 mod served;
 mod throttling;
+mod user;
 mod vfs;
 pub mod volume;
 
@@ -38,6 +39,7 @@ pub use homes::FileHomes;
 pub use locate::Located;
 pub use namespace::{Barrier, Invalidation, Leased, Listed, Listing, Namespace, Resolved, Usage};
 pub use served::Served;
+pub use user::as_user;
 pub use vfs::{NodeWorker, Vfs};
 pub use volume::{
     Entry, LockRequest, Lockable, Locked, NewFile, Outdated, Reader, Space, Start, Target, Volume,

@@ -332,7 +332,10 @@ impl Engine {
         match ensured {
             Ensured::Present => {
                 leased.signature.note_read(&range);
-                self.sources.count_read(leased.file_ref.mount, length);
+                let share = self
+                    .sources
+                    .share(leased.file_ref.mount, &leased.file_ref.key);
+                self.sources.count_read(share, length);
             }
             Ensured::NotCached => self.filler.note_bypass(&leased.file_ref),
         }
@@ -374,7 +377,8 @@ impl Engine {
         let task = AbortOnDropHandle::new(self.disk.spawn(fetching));
         let stopped = |_| Error::new(Code::Unavailable, "the worker is stopping");
         let bytes = task.await.map_err(stopped)??;
-        self.sources.count_read(file_ref.mount, length);
+        let share = self.sources.share(file_ref.mount, &file_ref.key);
+        self.sources.count_read(share, length);
         Ok(bytes)
     }
 

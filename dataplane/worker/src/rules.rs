@@ -1,12 +1,18 @@
 //! Hands the cache settings of mounts to the store, and frees files whose TTL has passed or whose mount is gone.
 
 use crate::{clock::now_s, engine::Engine, source::View};
-use forebay_cache::{RankRule, TenantConfig};
+use forebay_cache::{RankRule, Share, TenantConfig};
 use forebay_client::{Topology, placement::rank};
-use forebay_types::{MountId, ShownMount, WorkerId, caching::CacheSettings};
+use forebay_proto::policy::limits_from_wire;
+use forebay_types::{
+    MountId, ShownMount, WorkerId,
+    caching::CacheSettings,
+    claims::{owner_of, path_of},
+};
 use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet},
+    iter::once,
     sync::Arc,
     time::Duration,
 };
@@ -134,6 +140,14 @@ fn rank_rule(topology: Arc<Topology>, own: WorkerId) -> RankRule {
     })
 }
 
+/// The part of a mount outside of claims, and each claim.
+fn shares(mount: MountId, settings: &CacheSettings) -> impl Iterator<Item = Share> {
+    let claims = settings.claims.iter().cloned().map(Some);
+    once(None)
+        .chain(claims)
+        .map(move |claim| Share { mount, claim })
+}
+
 /// The groups of mounts that share a quota.
 pub(crate) fn quotas(settings: &Settings) -> Vec<TenantConfig> {
     let mut groups = BTreeMap::<&str, TenantConfig>::new();
@@ -142,12 +156,39 @@ pub(crate) fn quotas(settings: &Settings) -> Vec<TenantConfig> {
             continue;
         };
         let group = groups.entry(&settings.root).or_insert(TenantConfig {
-            mounts: Vec::new(),
+            shares: Vec::new(),
             cache: quota,
             pinned: u64::MAX,
         });
-        group.mounts.push(*id);
+        group.shares.extend(shares(*id, settings));
         group.cache = group.cache.min(quota);
     }
     groups.into_values().collect()
+}
+
+/// The tenants whose part of the cache is limited.
+pub(crate) fn tenants(topology: &Topology, settings: &Settings) -> Vec<TenantConfig> {
+    let Some(policy) = &topology.policy else {
+        return Vec::new();
+    };
+    let limits = limits_from_wire(&policy.limits);
+    let mut tenants = BTreeMap::<String, Vec<Share>>::new();
+    for (id, spec) in &topology.mounts {
+        for share in shares(*id, &settings[id]) {
+            let claim = share.claim.as_ref().map(|claim| path_of(&spec.path, claim));
+            let tenant = claim
+                .as_ref()
+                .map_or(spec.tenant(), |path| owner_of(path).0);
+            tenants.entry(tenant.to_owned()).or_default().push(share);
+        }
+    }
+    let limited = tenants.into_iter().filter_map(|(tenant, shares)| {
+        let limits = limits.of(&tenant);
+        Some(TenantConfig {
+            shares,
+            cache: limits.cache.unwrap_or(u64::MAX),
+            pinned: limits.pinned.or(limits.cache)?,
+        })
+    });
+    limited.collect()
 }

@@ -9,8 +9,13 @@ use std::{
 /// The first line and the body of the answer to a GET of `path` at `address` (host:port); none if there is
 /// no answer within a second.
 pub fn get(address: &str, path: &str) -> Option<(String, String)> {
+    get_within(address, path, Duration::from_secs(1))
+}
+
+/// As [`get`], with another limit.
+pub fn get_within(address: &str, path: &str, limit: Duration) -> Option<(String, String)> {
     let mut stream = TcpStream::connect(address).ok()?;
-    stream.set_read_timeout(Some(Duration::from_secs(1))).ok()?;
+    stream.set_read_timeout(Some(limit)).ok()?;
     let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).ok()?;
     let mut text = String::new();

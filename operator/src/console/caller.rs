@@ -3,7 +3,8 @@
 use crate::{
     informers::Informers,
     plan::{
-        console::{Allowed, Grant, namespace_of},
+        console::{Allowed, Grant, namespace_of, provisioned},
+        dataset::volume,
         name::Key,
     },
 };
@@ -102,9 +103,12 @@ pub(super) async fn of(
         .iter()
         .map(|cluster| Key::of(&**cluster))
         .collect();
+    let volumes = informers.volumes.matching(volume::is_of_user);
+    let mut datasets = informers.dataset_keys();
+    datasets.extend(provisioned(&volumes).map(|(claim, ..)| Key::new(claim.namespace, "")));
     let grant = Grant {
         clusters: allowed(client, user, "cacheclusters", clusters).await?,
-        datasets: allowed(client, user, "datasets", informers.dataset_keys()).await?,
+        datasets: allowed(client, user, "datasets", datasets).await?,
     };
     Ok(Caller {
         who,

@@ -57,6 +57,7 @@ impl Console {
             for (namespace, account) in accounts(
                 &self.informers.clusters.state(),
                 &self.informers.datasets.state(),
+                &self.informers.volumes.matching(volume::is_of_user),
                 &self.system,
             ) {
                 // The pause after a failure doubles.

@@ -91,8 +91,6 @@ impl DatasetController {
         // Read before the view, which may be replaced in between.
         let is_observed = masters.as_ref().is_some_and(|m| m.is_observed());
         let view = masters.as_ref().map(|masters| masters.view());
-        let faults = masters.as_ref().map(|masters| masters.faults());
-        let faults = faults.unwrap_or_default();
         let nodes = match (&cluster, &view) {
             (Some(cluster), Some(view)) => self.nodes(&dataset, cluster, view),
             _ => BTreeMap::new(),
@@ -138,7 +136,7 @@ impl DatasetController {
                 Some(view) if view.quorum.is_some() => Masters::Leading {
                     table: &view.table,
                     workers: view.live_workers().len(),
-                    faults: &faults,
+                    problems: &view.problems,
                     usage: &view.usage,
                     nodes: &nodes,
                     has_loss: view.loss.is_some(),

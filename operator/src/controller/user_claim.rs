@@ -103,8 +103,14 @@ impl UserClaimController {
         // Its StorageClass may be replaced.
         let mut again =
             (plan.note.is_some() && user_claim::waits(&claim)).then_some(CLASS_INTERVAL);
+        let masters = cluster.and_then(|cluster| self.monitor.get(&uid(&*cluster)));
+        if let Some((masters, volume)) = masters.as_ref().zip(bound) {
+            plan.note = plan
+                .note
+                .or_else(|| user_claim::problem(volume, &masters.view().problems));
+        }
         if let Some(job) = plan.job.take() {
-            let done = match cluster.and_then(|cluster| self.monitor.get(&uid(&*cluster))) {
+            let done = match masters {
                 Some(masters) => run_volume_job(&masters, job).await,
                 None => Ok(false),
             };

@@ -39,8 +39,6 @@ pub(crate) struct MasterGroup {
     /// Changes by calls that the view may not show yet; locked while a view is replaced.
     changes: Mutex<BTreeMap<String, Change>>,
     leader: RwLock<Option<(Address, Channel)>>,
-    /// Under stores that have failed, by the path of the mount.
-    faults: RwLock<Arc<BTreeMap<String, Fault>>>,
     /// Why the leader does not take the keys of gateways.
     gateway_fault: Mutex<Option<Fault>>,
     pub(crate) tasks: Mutex<Tasks>,
@@ -69,7 +67,6 @@ impl MasterGroup {
             })),
             changes: Mutex::default(),
             leader: RwLock::default(),
-            faults: RwLock::default(),
             gateway_fault: Mutex::default(),
             tasks: Mutex::default(),
         }
@@ -191,14 +188,5 @@ impl MasterGroup {
 
     pub(super) fn set_leader(&self, leader: Option<(Address, Channel)>) {
         *self.leader.write() = leader;
-    }
-
-    /// Under stores that have failed, by the path of the mount.
-    pub(crate) fn faults(&self) -> Arc<BTreeMap<String, Fault>> {
-        self.faults.read().clone()
-    }
-
-    pub(super) fn set_faults(&self, faults: BTreeMap<String, Fault>) {
-        *self.faults.write() = Arc::new(faults);
     }
 }

@@ -7,5 +7,4 @@ mod gateway;
 pub(crate) mod group;
 mod locations;
 pub(crate) mod monitor;
-mod probe;
 mod recovery;

@@ -9,7 +9,7 @@ use crate::{
         calls::remove_warmup,
         gateway::GatewayPublisher,
         group::{MasterGroup, Settings},
-        locations, probe, recovery,
+        locations, recovery,
     },
     plan::{
         cluster::{drain, task::Task},
@@ -112,8 +112,6 @@ impl MasterMonitor {
             monitored.started = true;
             let observing = observe(Arc::clone(self), Arc::clone(masters));
             monitored.task.spawn(observing);
-            let probing = probe::run(Arc::clone(masters), self.queues.datasets.clone());
-            monitored.task.spawn(probing);
             if let Some(informers) = self.informers.upgrade() {
                 let locating = locations::publish(Arc::clone(masters), Arc::clone(&informers));
                 monitored.task.spawn(locating);
@@ -171,6 +169,9 @@ impl MasterMonitor {
         let Some(informers) = self.informers.upgrade() else {
             return;
         };
+        for claim in after.changed_claims(before) {
+            self.queues.claims.push(&claim);
+        }
         if first || after.availability_changed(before) {
             self.queues.users(&informers.datasets, key);
             for policy in informers.warmers(key) {

@@ -67,10 +67,22 @@ pub fn namespace_of(review: &TokenReviewStatus) -> Option<&str> {
         .then_some(namespace)
 }
 
-/// By namespace. Each belongs to the oldest object there, so it is deleted with the last one.
+/// The claims of StorageClasses, each with the path of its directory and its volume.
+pub fn provisioned(
+    volumes: &[Arc<PersistentVolume>],
+) -> impl Iterator<Item = (Key, String, &PersistentVolume)> {
+    volumes.iter().filter_map(|it| {
+        volume::provisioned_directory(it)?;
+        let (claim, ticket) = volume::ticket(it)?;
+        Some((claim, ticket.path, &**it))
+    })
+}
+
+/// By namespace. Each belongs to the oldest object there, or else to the volume of a claim, so it is deleted with the last one.
 pub fn accounts(
     clusters: &[Arc<CacheCluster>],
     datasets: &[Arc<Dataset>],
+    volumes: &[Arc<PersistentVolume>],
     system: &str,
 ) -> BTreeMap<String, ServiceAccount> {
     let of_clusters = clusters.iter().map(|it| (it.meta(), it.owner_ref(&())));
@@ -79,14 +91,21 @@ pub fn accounts(
         .collect();
     owners.retain(|(meta, _)| meta.deletion_timestamp.is_none());
     owners.sort_by_key(|&(meta, _)| (&meta.creation_timestamp, &meta.uid));
+    let owners = owners
+        .into_iter()
+        .map(|(meta, owner)| (meta.namespace.clone().unwrap_or_default(), owner));
+    let mut of_claims: Vec<_> = provisioned(volumes)
+        .map(|(claim, _, it)| (claim.namespace, it.owner_ref(&())))
+        .collect();
+    of_claims.sort_by_key(|(_, owner)| owner.as_ref().map(|it| it.uid.clone()));
     let mut accounts = BTreeMap::new();
-    for (meta, owner) in owners {
+    for (namespace, owner) in owners.chain(of_claims) {
         accounts
-            .entry(meta.namespace.clone().unwrap_or_default())
+            .entry(namespace.clone())
             .or_insert_with(|| ServiceAccount {
                 metadata: ObjectMeta {
                     name: Some(NAME.to_owned()),
-                    namespace: meta.namespace.clone(),
+                    namespace: Some(namespace),
                     labels: Some([(MANAGED_BY.to_owned(), MANAGER.to_owned())].into()),
                     annotations: Some([(SERVICE_ANNOTATION.to_owned(), system.to_owned())].into()),
                     owner_references: Some(owner.into_iter().collect()),
@@ -144,6 +163,26 @@ pub fn visible(observed: &Observed, grant: &Grant) -> Vec<(Option<String>, conso
             );
         }
     }
+    let clusters_of: BTreeMap<_, _> = observed
+        .datasets
+        .iter()
+        .map(|it| (Key::of(&**it), cluster_of(it)))
+        .collect();
+    for (claim, path, _) in provisioned(&observed.volumes) {
+        if let Some(cluster) = dataset_of(&path).and_then(|it| clusters_of.get(&it))
+            && (grant.datasets.contains(&Key::new(&claim.namespace, ""))
+                || grant.clusters.contains(cluster))
+        {
+            let shown = console::Dataset {
+                namespace: claim.namespace.clone(),
+                name: claim.name.clone(),
+                path,
+                is_claim: true,
+                ..console::Dataset::default()
+            };
+            datasets.entry(claim).or_insert((cluster.clone(), shown));
+        }
+    }
     for policy in &observed.policies {
         let Key { namespace, name } = Key::of(&**policy);
         if let Some((_, dataset)) =
@@ -162,9 +201,13 @@ pub fn visible(observed: &Observed, grant: &Grant) -> Vec<(Option<String>, conso
     }
     for pod in &observed.pods {
         for claim in pod.claims() {
-            let found = tickets
-                .get(&claim)
-                .and_then(|ticket| datasets.get_mut(&dataset_of(&ticket.path)?));
+            let is_shown = datasets.get(&claim).is_some_and(|(_, it)| it.is_claim);
+            let key = if is_shown {
+                Some(claim.clone())
+            } else {
+                tickets.get(&claim).and_then(|it| dataset_of(&it.path))
+            };
+            let found = key.and_then(|key| datasets.get_mut(&key));
             // Claims of other namespaces may have volumes in a Dataset.
             if let Some((cluster, dataset)) = found
                 && (claim.namespace == dataset.namespace || grant.clusters.contains(cluster))
@@ -318,7 +361,7 @@ mod tests {
             ["ml", "hr", "m", "ops"].map(seen),
             ["/ml/a /ml/b", "/hr/c", "", ""]
         );
-        let owners = accounts(&[], &observed.datasets, "system")
+        let owners = accounts(&[], &observed.datasets, &[], "system")
             .into_values()
             .flat_map(|it| it.metadata.owner_references.unwrap());
         assert_eq!(

@@ -26,14 +26,14 @@ macro_rules! reasons {
 }
 
 reasons! {
-    Accepted AccessDenied ApiServerFailed BackupFailed Binding CacheSettingsLimited ChangingMasters CleanupDeferred
+    Accepted AccessDenied ApiServerFailed BackupFailed Binding CallsHanging CacheSettingsLimited ChangingMasters CleanupDeferred
     ClusterNotFound ConflictCopies Copying CopyFailed DeleteFailed DirectoryNotEmpty SourceNotUsable
     DatasetNotFound DatasetNotReady DatasetNotServed Deleting DirtyFiles Draining EventsFailing EventsMissed FilesFailed FilesLimited FilesLost
     Forbidden FreezeBroken Freezing GatewaysDown GatewaysStarting GroupsOverlap Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
     InvalidStorageClass InvalidTimeZone InvalidWarmup LimitReached
     MasterDiskFilling MastersDown MastersStarting MastersUnavailable MetadataLost ModeNotSupported
     MountFailed Mounting MoveFailing NameInUse NoFiles NoLeader NoNodes NoObjects NoWorkers NotErased NotGranted NotReady OtherBackups
-    PathInUse PodsCrashing PodsNotStarting PodsRefused PodsUnschedulable QuorumLost Readable Recovering RecoveryFailed Rejected RollingOut Running
+    PathInUse PodsCrashing PodsNotStarting PodsRefused PodsUnschedulable QuorumLost Readable Recovering RecoveryFailed Rejected RenameFailing RollingOut Running
     Scheduled SealFailed SealKeyInvalid SecondaryNotEmpty SecretNotFound SecretTooLarge SecretUnreadable Serving
     Settled StartFailed Starting StoreNotFound StoreUnreachable SubPathInvalid Succeeded SyncCostly TierFailed
     TokenNotIssued Unreadable UnsentFiles UpgradePending UploadsFailing VolumeExpansionFailed VolumeNotAdopted VolumeOutdated VolumePending VolumeReplaced Waiting
@@ -104,6 +104,23 @@ impl Reason {
                     | Reason::StoreUnreachable
                     | Reason::Unreadable
             )
+    }
+}
+
+impl From<forebay_health::Reason> for Reason {
+    fn from(reason: forebay_health::Reason) -> Reason {
+        macro_rules! same {
+            ($($name:ident)*) => {
+                match reason {
+                    $(forebay_health::Reason::$name => Reason::$name,)*
+                }
+            };
+        }
+        same! {
+            AccessDenied CallsHanging ConflictCopies EventsFailing EventsMissed FilesLimited FilesLost FreezeBroken LimitReached
+            MasterDiskFilling MastersDown MetadataLost MoveFailing NoLeader NoObjects NoWorkers RenameFailing StoreNotFound
+            StoreUnreachable TierFailed UploadsFailing WorkersDown
+        }
     }
 }
 

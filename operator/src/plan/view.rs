@@ -6,18 +6,15 @@ use crate::plan::{
     name::{Key, dataset_of, hash},
 };
 use forebay_crds::DrainStatus;
+use forebay_health::{Object, Problem};
 use forebay_proto::{convert::mount_from_wire, v1};
+use forebay_types::claims::owner_of;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
 };
-
-/// Shortest and longest heartbeat interval of workers, and the number of workers per second of
-/// interval in between, as the masters choose it.
-const HEARTBEATS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
-const HEARTBEATS_PER_SECOND: u32 = 1000;
 
 /// Masters without a leader for a shorter time are electing one, or a response was lost: conditions
 /// do not change.
@@ -51,8 +48,8 @@ pub struct View {
     pub below_floor: Option<String>,
     /// What the masters have lost, until a person releases it.
     pub loss: Option<String>,
-    /// Which master is running out of disk space.
-    pub disk_warning: Option<String>,
+    /// What is wrong, the most serious first. Empty while there is no leader.
+    pub problems: Vec<Problem>,
     /// After a loss, nodes wait for the next access policy.
     pub awaits_policy: bool,
     /// While there is no leader: the disks of the masters that answer.
@@ -137,10 +134,8 @@ pub struct Tier {
     pub quota: u64,
     /// In bytes.
     pub used: u64,
-    /// Why the tier cannot be used, or holds next to nothing.
-    pub fault: Option<String>,
-    /// What keeps it far below its quota.
-    pub bound: Option<String>,
+    /// It cannot be used, or holds next to nothing.
+    pub has_failed: bool,
 }
 
 /// A change of the mount table by a call.
@@ -185,6 +180,7 @@ impl View {
     }
 
     pub fn set_report(&mut self, report: v1::ReportResponse) {
+        self.problems = forebay_health::problems(&report);
         let path = |id: u32| {
             report
                 .mounts
@@ -200,7 +196,6 @@ impl View {
         self.usage = Arc::new(usage.collect());
         self.cluster = Some((report.cluster, report.level));
         self.loss = Some(report.loss).filter(|loss| !loss.is_empty());
-        self.disk_warning = Some(report.disk_warning).filter(|text| !text.is_empty());
         self.awaits_policy = report.awaits_policy;
         self.has_gateway_access = report.has_gateway_access;
         self.has_volume_pods = report.has_volume_pods;
@@ -210,12 +205,7 @@ impl View {
             .into_iter()
             .filter_map(|mount| row(mount, &self.usage));
         self.table = Arc::new(rows.collect());
-        let known = report.workers.len() as u32;
-        let [least, most] = HEARTBEATS;
-        let interval = (least * known / HEARTBEATS_PER_SECOND).clamp(least, most);
-        let dead_after = interval * 3 + Duration::from_secs(2);
-        let workers = report.workers.into_iter();
-        self.workers = workers.map(|w| worker(w, dead_after)).collect();
+        self.workers = report.workers.into_iter().map(worker).collect();
     }
 
     pub fn set_warmups(&mut self, answer: v1::WarmupsResponse) {
@@ -322,7 +312,7 @@ impl View {
                 view.quorum.clone(),
                 view.leaderless_since,
                 view.drains.clone(),
-                (view.disk_warning.clone(), view.below_floor.clone()),
+                (view.lasting_problems(), view.below_floor.clone()),
                 (view.cluster.clone(), view.loss.clone(), view.disks.clone()),
                 workers.collect::<Vec<_>>(),
             )
@@ -330,9 +320,37 @@ impl View {
         state(self) != state(other)
     }
 
-    /// Datasets whose mounts or figures differ from those in `other`.
+    /// The problems without their causes, whose words may differ from report to report.
+    fn lasting_problems(&self) -> BTreeSet<(forebay_health::Reason, Object)> {
+        self.problems
+            .iter()
+            .map(|it| (it.reason, it.object.clone()))
+            .collect()
+    }
+
+    /// What has got or lost a problem since `other`.
+    fn changed_objects(&self, other: &View) -> impl Iterator<Item = Object> {
+        let changed = &self.lasting_problems() ^ &other.lasting_problems();
+        changed.into_iter().map(|(_, object)| object)
+    }
+
+    /// Claims whose problems differ from those in `other`.
+    pub fn changed_claims(&self, other: &View) -> BTreeSet<Key> {
+        let claims = self
+            .changed_objects(other)
+            .filter_map(|object| match object {
+                Object::Claim(path) => Some(Key::new(owner_of(&path).0, owner_of(&path).1)),
+                _ => None,
+            });
+        claims.collect()
+    }
+
+    /// Datasets whose mounts, problems or figures differ from those in `other`.
     pub fn changed_datasets(&self, other: &View) -> BTreeSet<Key> {
-        let mut moved = BTreeSet::new();
+        let mut moved: BTreeSet<_> = self
+            .changed_objects(other)
+            .filter_map(|it| dataset_of(it.path()?))
+            .collect();
         if !Arc::ptr_eq(&self.usage, &other.usage) {
             let paths = self.usage.keys().chain(other.usage.keys());
             let paths = paths.filter(|path| self.usage.get(*path) != other.usage.get(*path));
@@ -367,7 +385,7 @@ impl View {
     pub fn caches(&self) -> String {
         let live = self.live_workers();
         let caches = live.iter().map(|(address, worker)| {
-            let working = worker.tiers.iter().filter(|tier| tier.fault.is_none());
+            let working = worker.tiers.iter().filter(|tier| !tier.has_failed);
             format!("{address} {} {};", worker.id, working.count())
         });
         hash(&caches.collect::<Vec<_>>().concat())
@@ -395,12 +413,12 @@ fn row(mount: v1::Mount, usage: &BTreeMap<String, v1::MountUsage>) -> Option<(St
     Some((spec.path, row))
 }
 
-fn worker(report: v1::report_response::WorkerReport, dead_after: Duration) -> Worker {
+fn worker(report: v1::report_response::WorkerReport) -> Worker {
     let v1::Worker { id, address, .. } = report.worker.unwrap_or_default();
     Worker {
         id,
         address,
-        alive: Duration::from_millis(report.heartbeat_age_ms) < dead_after,
+        alive: !report.is_dead,
         unsent_files: report.counters.map_or(0, |it| it.unsent_files),
         tiers: report
             .tiers
@@ -409,8 +427,7 @@ fn worker(report: v1::report_response::WorkerReport, dead_after: Duration) -> Wo
                 medium: tier.medium,
                 quota: tier.quota,
                 used: tier.used,
-                bound: Some(tier.bound).filter(|bound| !bound.is_empty()),
-                fault: Some(tier.fault).filter(|fault| !fault.is_empty()),
+                has_failed: !tier.fault.is_empty(),
             })
             .collect(),
     }

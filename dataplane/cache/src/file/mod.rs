@@ -2,7 +2,7 @@
 
 use crate::{
     Error,
-    account::HomeExtents,
+    account::{Booking, HomeExtents, Share},
     index::{FileRow, Index},
     policy::{
         Entry, Role,
@@ -54,6 +54,7 @@ pub(crate) struct FileState {
     /// How many of the leases are those of open files.
     pub(crate) readers: u32,
     pub(crate) description: Description,
+    pub(crate) booking: Booking,
     /// The [generation](crate::Store::next_generation) in which it last gained a page.
     pub(crate) generation: u32,
     /// Rounds of eviction that have waited for its readers.
@@ -132,6 +133,7 @@ impl CachedFile {
                 leases: 0,
                 readers: 0,
                 description: Description::default(),
+                booking: Booking::default(),
                 generation: 0,
                 recalls: 0,
                 has_copies: false,
@@ -173,6 +175,10 @@ impl CachedFile {
 
     pub fn is_pinned(&self) -> bool {
         self.state.lock().pinned
+    }
+
+    pub fn share(&self) -> Share {
+        self.state.lock().booking.share(self.mount)
     }
 
     /// What the rules of its mount say about it, once it is [described](crate::Store::describe).
@@ -447,10 +453,10 @@ impl FileState {
             self.generation = accounts.generation.load(Relaxed);
             self.has_copies |= !is_home;
             self.tier.page_added(bytes, was_empty);
-            accounts.add(file.mount, bytes, home);
+            accounts.add(file.mount, &self.booking, bytes, home);
         } else if now < before {
             self.tier.pages_removed(bytes, self.pages.count() == 0);
-            accounts.subtract(file.mount, bytes, home);
+            accounts.subtract(file.mount, &self.booking, bytes, home);
         }
     }
 
@@ -466,9 +472,12 @@ impl FileState {
         self.tier.accounts.count_partial(pages.partial().len(), 0);
         if pages.count() > 0 {
             self.tier.pages_removed(bytes, true);
-            self.tier
-                .accounts
-                .subtract(file.mount, bytes, self.homes.bytes(&pages, file.size));
+            self.tier.accounts.subtract(
+                file.mount,
+                &self.booking,
+                bytes,
+                self.homes.bytes(&pages, file.size),
+            );
         }
         Some(RetiredFile {
             file: Arc::clone(file),

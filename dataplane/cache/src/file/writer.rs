@@ -157,7 +157,7 @@ impl PageWriter {
         self.crc = 0;
         if !self.skip && self.reserved < len {
             let more = len - self.reserved;
-            self.share = self.store.admit_bytes(self.file().mount(), len)?;
+            self.share = self.store.admit_bytes(&self.file().share(), len)?;
             if !self.tier.reserve(more) {
                 self.tier.want(more);
                 return Err(Error::NoSpace(more));

@@ -135,6 +135,8 @@ impl Store {
             return Ok(written?);
         }
         (state.created, state.recorded, state.pinned) = (true, true, stored.is_pinned);
+        let key = stored.origin.as_ref().map(|origin| origin.key.as_slice());
+        state.booking.claim = rules.claim(mount, key);
         for (page, pieces) in &stored.pages {
             match pieces {
                 Some(pieces) => state.set_pieces(&file, *page, *pieces, false),

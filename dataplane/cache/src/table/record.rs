@@ -2,7 +2,7 @@
 
 use crate::{
     CachedFile, Summary,
-    account::HomeExtents,
+    account::{Booking, HomeExtents},
     file::Cause,
     rules::{Description, Rank},
     tier::Tier,
@@ -29,12 +29,13 @@ pub(super) struct Record {
 const _: () = assert!(size_of::<Record>() == 32);
 
 /// Those that have few values.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) struct Profile {
     pub(super) mount: MountId,
     pub(super) version: ContentVersion,
     tier: u8,
     treatment: Treatment,
+    booking: Booking,
     rank: Rank,
     cause: Cause,
     recalls: u8,
@@ -68,6 +69,7 @@ pub(super) fn pack(file: &mut CachedFile) -> Option<(Profile, Record)> {
         version: id.version,
         tier: state.tier.number.try_into().ok()?,
         treatment,
+        booking: state.booking.clone(),
         rank,
         cause: state.cause,
         recalls: state.recalls,
@@ -119,6 +121,7 @@ impl Record {
             cached_s: self.cached_s,
             origin: None,
         };
+        state.booking = profile.booking.clone();
         (state.created, state.recorded) = (true, true);
         (state.pinned, state.has_copies) = (profile.is_pinned, !profile.is_home);
         (state.cause, state.recalls) = (profile.cause, profile.recalls);

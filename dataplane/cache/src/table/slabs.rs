@@ -41,7 +41,7 @@ impl Slabs {
     }
 
     pub(super) fn put(&mut self, profile: Profile, record: Record) {
-        let slab = self.by_profile.entry(profile).or_default();
+        let slab = self.by_profile.entry(profile.clone()).or_default();
         if slab
             .last()
             .is_none_or(|last| self.chunks[*last].records.len() == CHUNK)
@@ -74,7 +74,7 @@ impl Slabs {
             .remove();
         let (chunk, position) = (place as usize / CHUNK, place as usize % CHUNK);
         let (profile, record) = (
-            self.chunks[chunk].profile,
+            self.chunks[chunk].profile.clone(),
             self.chunks[chunk].records[position],
         );
         let slab = self

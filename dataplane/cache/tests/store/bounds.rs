@@ -92,7 +92,8 @@ fn memory_limits_the_files_also_at_a_start_but_pins_stay() {
         tier.bound
             .as_ref()
             .unwrap()
-            .starts_with("memory limits the files: give the worker 5 times"),
+            .remedy
+            .starts_with("give the worker 5 times"),
         "{tier:?}"
     );
     drop(store);
@@ -126,7 +127,7 @@ fn tiny_files_count_as_whole_blocks() {
     add_tiny(&store, 0..1000);
     let tier = &store.tiers()[0];
     assert!(
-        (228..=244).contains(&tier.files) && tier.bound.as_ref().unwrap().contains("block"),
+        (228..=244).contains(&tier.files) && tier.bound.as_ref().unwrap().cause.contains("block"),
         "{tier:?}"
     );
 }
@@ -202,7 +203,7 @@ fn each_extent_of_a_huge_file_has_its_own_home() {
     }
     let is_home = |offset| offset == 701 * EXTENT_SIZE;
     store.set_homes(Arc::new(move |_, at| is_home(at)), |_, at, _| is_home(at));
-    assert_eq!(store.mounts()[&MountId(1)].home, MIB);
+    assert_eq!(store.shares()[&MountId(1).into()].home, MIB);
 }
 
 #[test]

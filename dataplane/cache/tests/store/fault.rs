@@ -238,6 +238,13 @@ fn a_disk_that_is_full_of_inodes_evicts_and_says_so() {
             store.maintain();
         }
     }
-    assert!(store.tiers()[0].bound.as_ref().unwrap().contains("inodes"));
+    assert!(
+        store.tiers()[0]
+            .bound
+            .as_ref()
+            .unwrap()
+            .cause
+            .contains("inodes")
+    );
     check(&store, &store.get(id(1999)).unwrap());
 }

@@ -1,7 +1,7 @@
 //! Random operations against a model of what must be there.
 
 use crate::fixture::{Fixture, MIB, check, fast, files, fill, id};
-use forebay_cache::{CachedFile, Error, HomeRule, Lease, MountBytes, PolicyKind, Store};
+use forebay_cache::{CachedFile, Error, HomeRule, Lease, PolicyKind, ShareBytes, Store};
 use forebay_types::{FileId, Medium, MountId, page::page_count};
 use proptest::prelude::*;
 use std::{
@@ -237,17 +237,17 @@ impl Run {
             let count = here.iter().filter(|file| file.cached_bytes() > 0).count();
             assert_eq!(tier.files, count as u64);
         }
-        let mut mounts = BTreeMap::<_, MountBytes>::new();
+        let mut mounts = BTreeMap::<_, ShareBytes>::new();
         for file in &files {
-            let bytes = mounts.entry(file.mount()).or_default();
+            let bytes = mounts.entry(file.share()).or_default();
             bytes.cached += file.cached_bytes();
             if self.homes > 0 && file.id().ino.0.is_multiple_of(self.homes) {
                 bytes.home += file.cached_bytes();
             }
         }
-        let counted = |bytes: &MountBytes| bytes.cached > 0;
+        let counted = |bytes: &ShareBytes| bytes.cached > 0;
         mounts.retain(|_, bytes| counted(bytes));
-        let mut told = self.store().mounts();
+        let mut told = self.store().shares();
         told.retain(|_, bytes| counted(bytes) || bytes.home > 0);
         assert_eq!(told, mounts);
     }

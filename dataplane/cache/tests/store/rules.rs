@@ -171,7 +171,7 @@ fn memory_only_files_leave_disks_and_are_neither_demoted_nor_named_in_the_index(
     assert_eq!(cached(&store), [1]);
     for ino in 3..20 {
         store.maintain();
-        if store.has_room(MountId(1), 2 * MIB) {
+        if store.has_room(&MountId(1).into(), 2 * MIB) {
             assert_eq!(put(&store, ino, "secret", 2 * MIB).medium(), Medium::Mem);
         }
     }
@@ -223,7 +223,7 @@ fn a_quota_applies_within_the_limit_of_its_namespace() {
     let fixture = Fixture::new(&fast(), 100 * MIB);
     let store = fixture.open();
     let limit = |cache| TenantConfig {
-        mounts: vec![MountId(1)],
+        shares: vec![MountId(1).into()],
         cache,
         pinned: cache,
     };
@@ -231,10 +231,10 @@ fn a_quota_applies_within_the_limit_of_its_namespace() {
     for ino in 0..4 {
         put(&store, ino, "a", MIB);
     }
-    assert!(!store.has_room(MountId(1), MIB));
+    assert!(!store.has_room(&MountId(1).into(), MIB));
     store.maintain();
     assert_eq!(cached(&store), [2, 3]);
-    assert!(!store.reached_limits()[&MountId(1)].cache);
+    assert!(!store.tenant_statuses()[&MountId(1).into()].is_full);
 }
 
 #[test]
@@ -244,7 +244,7 @@ fn a_file_is_completed_only_if_all_of_it_fits_its_tier_and_its_quota() {
         let fixture = Fixture::new(&fast(), tier * MIB);
         let store = fixture.open();
         let limit = TenantConfig {
-            mounts: vec![MountId(1)],
+            shares: vec![MountId(1).into()],
             cache: quota * MIB,
             pinned: 0,
         };

@@ -304,8 +304,7 @@ pub(crate) enum UpgradeCommand {
     Status(InMount),
     /// Raise the feature level to the highest one; a rollback is then no longer possible
     ///
-    /// Fails while a master, a live worker or a FUSE host does not know that level. The first use
-    /// of a new feature raises the level, too.
+    /// Fails while a master, a live worker or a FUSE host does not know that level.
     Finish(InMount),
 }
 

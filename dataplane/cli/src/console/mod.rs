@@ -35,7 +35,8 @@ pub(crate) async fn direct(
             .path()
             .map_or_else(String::new, |_| encode(&target.path))
     );
-    let client = async { Ok(Client::Direct(direct::Whole(target.master))) };
+    let whole = direct::Whole::new(target.master, matches!(command, ConsoleCommand::Ui(_)));
+    let client = async { Ok(Client::Direct(whole)) };
     until_stopped(client, &command, &subject, cluster.json).await
 }
 

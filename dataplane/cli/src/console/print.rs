@@ -169,6 +169,7 @@ pub(super) async fn usage(
         print(&tables::usage("Namespace", &usage.namespaces));
     }
     print(&tables::usage("Day", &days));
+    print(&tables::limits(&usage.limits));
     print(&tables::unread(&usage.unread));
     print(&tables::predictions(&usage.predictions));
     println!("Savings are an upper bound: each open counts as a read of the whole file.");

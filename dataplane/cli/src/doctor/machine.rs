@@ -53,7 +53,7 @@ pub(super) async fn check(dialer: &Dialer, args: &DoctorArgs) -> Result<Vec<Find
         let has_leader = quorum.verdict == Verdict::Ok;
         findings.push(quorum);
         if has_leader {
-            findings.extend(mounts::disks(&master, "disks").await);
+            findings.extend(mounts::problems(&master, "cluster").await);
         }
     }
     findings.extend(mounts::check(dialer).await);

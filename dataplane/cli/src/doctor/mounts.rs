@@ -1,4 +1,4 @@
-//! Checks the mounts of this machine, and the disks of their clusters.
+//! Checks the mounts of this machine, and lists the problems of their clusters.
 
 use super::{Finding, Verdict, finding};
 use crate::{
@@ -42,7 +42,7 @@ pub(super) async fn check(dialer: &Dialer) -> Vec<Finding> {
             return Vec::new();
         };
         let master = Master::new(dialer, Address::Unix(record.socket.clone()));
-        let mut findings = disks(&master, "mount").await;
+        let mut findings = problems(&master, "mount").await;
         if findings.is_empty() {
             findings.push(finding("mount", Verdict::Ok, "responds"));
         }
@@ -72,31 +72,26 @@ async fn fault(point: &Path) -> Option<String> {
     }
 }
 
-/// The full and faulty disks of a cluster.
-pub(super) async fn disks(master: &Master, check: &str) -> Vec<Finding> {
-    let problem = |text: String| finding(check, Verdict::Problem, shown(text.as_bytes()));
-    let report = match timeout(PATIENCE, master.report()).await {
-        Ok(Ok(report)) => report,
-        Ok(Err(error)) => return vec![problem(error.to_string())],
-        Err(_) => {
-            return vec![problem(
-                "the masters do not respond: see their logs".to_owned(),
+/// The problems of a cluster.
+pub(super) async fn problems(master: &Master, check: &str) -> Vec<Finding> {
+    let problems = match timeout(PATIENCE, master.report()).await {
+        Ok(Ok(report)) => forebay_health::problems(&report),
+        Ok(Err(error)) => {
+            return vec![finding(
+                check,
+                Verdict::Problem,
+                shown(error.to_string().as_bytes()),
             )];
         }
+        Err(_) => vec![forebay_health::no_leader()],
     };
-    let mut findings = Vec::from_iter(crate::report::lost_scratch(&report).map(problem));
-    if !report.disk_warning.is_empty() {
-        findings.push(problem(format!(
-            "{}: free space, or enlarge the disk",
-            report.disk_warning
-        )));
-    }
-    let tiers = report.workers.iter().flat_map(|worker| &worker.tiers);
-    for tier in tiers.filter(|tier| !tier.fault.is_empty()) {
-        findings.push(problem(format!(
-            "tier {}: {}: check its disk",
-            tier.dir, tier.fault
-        )));
-    }
-    findings
+    let findings = problems.iter().map(|problem| {
+        let verdict = if problem.reason.is_notice() {
+            Verdict::Warning
+        } else {
+            Verdict::Problem
+        };
+        finding(check, verdict, format!("{}: {problem}", problem.reason))
+    });
+    findings.collect()
 }

@@ -1,6 +1,9 @@
 //! `forebay fs free`.
 
-use crate::{cluster::Target, failure::Failure, output};
+use crate::{
+    cluster::{Target, shown},
+    failure::Failure,
+};
 use forebay_proto::v1::PathRequest;
 
 /// Drops everything from the cache that is at or below the path.
@@ -15,11 +18,10 @@ pub(crate) async fn run(target: &Target, json: bool) -> Result<(), Failure> {
     };
     let freed = target.master.retrying("free", call).await?.into_inner();
     if json {
-        let line = serde_json::json!({ "files": freed.files, "bytes": freed.bytes });
+        let line = serde_json::json!({ "files": freed.copies, "bytes": freed.bytes, "workers": freed.workers, "skipped": freed.skipped });
         println!("{line}");
     } else {
-        let size = output::size(freed.bytes);
-        println!("dropped {} files from the cache ({size})", freed.files);
+        println!("{}", shown(freed.to_string().as_bytes()));
     }
     Ok(())
 }

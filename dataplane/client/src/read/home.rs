@@ -73,7 +73,7 @@ impl HomeReader {
             self.remote
                 .read_from(file, Some(&self.homes), range)
                 .await
-                .inspect(|bytes| self.worker.count_streamed(file.mount, bytes.len() as u64))
+                .inspect(|bytes| self.worker.count_streamed(file, bytes.len() as u64))
         };
         match read {
             Err(error) if error.code != Code::Stale => {
@@ -104,7 +104,7 @@ impl HomeReader {
                 |piece| all.extend_from_slice(&piece),
             )
             .await?;
-        self.worker.count_streamed(file.mount, file.size());
+        self.worker.count_streamed(file, file.size());
         Ok((all.into(), memory))
     }
 

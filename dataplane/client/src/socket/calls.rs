@@ -75,8 +75,9 @@ impl LocalWorker for SocketWorker {
         .await
     }
 
-    fn count_streamed(&self, mount: MountId, bytes: u64) {
-        *self.streamed.lock().entry(mount.0).or_default() += bytes;
+    fn count_streamed(&self, file: &FileRef, bytes: u64) {
+        let key = (file.mount.0, file.key.clone());
+        *self.streamed.lock().entry(key).or_default() += bytes;
         self.has_reused.notify_one();
     }
 

@@ -500,6 +500,13 @@ impl Metadata for FakeMaster {
         Ok(Response::new(v1::ReportStaleResponse::default()))
     }
 
+    async fn report_hanging(
+        &self,
+        _: Request<v1::HangingCall>,
+    ) -> Answer<v1::ReportHangingResponse> {
+        Ok(Response::new(v1::ReportHangingResponse {}))
+    }
+
     async fn is_current(&self, file: Request<v1::FileRef>) -> Answer<v1::IsCurrentResponse> {
         let current = self.count("stale").nodes.contains_key(&file.get_ref().ino);
         Ok(Response::new(v1::IsCurrentResponse { current }))

@@ -174,6 +174,10 @@ impl WorkerData for Service {
         Err(status(Code::Unsupported, "not needed"))
     }
 
+    async fn outdate(&self, _: Request<v1::FilesRequest>) -> Answer<v1::FilesResponse> {
+        Err(status(Code::Unsupported, "not needed"))
+    }
+
     async fn pin(&self, _: Request<v1::FilesRequest>) -> Answer<v1::FilesResponse> {
         Err(status(Code::Unsupported, "not needed"))
     }

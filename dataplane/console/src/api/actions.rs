@@ -89,10 +89,7 @@ async fn perform(
                 count(done.removed)
             )
         }
-        Action::Free => {
-            let done = admin.free(below).await?.into_inner();
-            format!("freed {} files, {}", count(done.files), size(done.bytes))
-        }
+        Action::Free => shown(admin.free(below).await?.get_ref().to_string().as_bytes()),
         Action::Load => {
             let mut updates = admin
                 .load(LoadRequest {
@@ -113,11 +110,12 @@ async fn perform(
                 let done = updates.message().await?.ok_or_else(early)?;
                 first_failure = first_failure.or(done.failures.into_iter().next());
                 if done.finished {
-                    let loaded = format!(
-                        "loaded {} files, {}",
-                        count(done.files_done),
-                        size(done.bytes_done)
-                    );
+                    let files = count(done.files_done);
+                    let loaded = if metadata_only {
+                        format!("listed {files} files")
+                    } else {
+                        format!("loaded {files} files, {}", size(done.bytes_done))
+                    };
                     if let Some(Failure { path, reason }) = first_failure {
                         let text = format!(
                             "{loaded}; {} failed, such as {}: {}",

@@ -1,7 +1,7 @@
 //! The overview, and Datasets.
 
 use super::{
-    Result, paged, problems,
+    Result, limits, paged, problems,
     snapshot::{Detail, Observed, Snapshot},
     workers::job_row,
 };
@@ -16,11 +16,11 @@ use forebay_proto::v1::{Mount, MountUsage, WarmupsRequest};
 use forebay_types::mount_option as option;
 use std::cmp::Reverse;
 
-fn row(observed: &Observed) -> DatasetRow {
+fn row(snapshot: &Snapshot, observed: &Observed) -> DatasetRow {
     DatasetRow {
         name: observed.dataset.title(),
         id: encode(observed.dataset.path.as_bytes()),
-        problems: problems::of_dataset(observed).len(),
+        problems: problems::of_dataset(snapshot, observed).len(),
         files: observed.sum(|usage| usage.files),
         bytes: observed.sum(|usage| usage.bytes),
         is_listed: observed.sum(|usage| usage.unlisted) == 0,
@@ -34,12 +34,11 @@ fn row(observed: &Observed) -> DatasetRow {
 fn rows(snapshots: &[Snapshot]) -> Vec<DatasetRow> {
     let mut rows: Vec<_> = snapshots
         .iter()
-        .flat_map(|it| &it.datasets)
-        .map(row)
+        .flat_map(|snapshot| snapshot.datasets.iter().map(move |it| row(snapshot, it)))
         .collect();
     rows.sort_by_cached_key(|row| {
         (
-            Reverse((row.problems > 0, row.traffic.bytes_opened)),
+            Reverse((row.problems > 0, row.traffic.bytes_read)),
             row.name.clone(),
         )
     });
@@ -68,15 +67,17 @@ fn history(snapshots: &[Snapshot]) -> Vec<Minute> {
 
 pub(crate) async fn overview(scope: &Scope, query: &Query) -> Result<Overview> {
     let snapshots = Snapshot::all(&scope.clusters, Detail::History).await;
-    let of_datasets = snapshots
-        .iter()
-        .flat_map(|it| &it.datasets)
-        .flat_map(problems::of_dataset);
-    let tiers = snapshots
-        .iter()
-        .flat_map(|it| &it.workers)
+    let datasets = || {
+        snapshots
+            .iter()
+            .flat_map(|snapshot| snapshot.datasets.iter().map(move |it| (snapshot, it)))
+    };
+    let of_datasets = datasets().flat_map(|(snapshot, it)| problems::of_dataset(snapshot, it));
+    let workers = snapshots.iter().flat_map(|it| &it.report.workers);
+    let tiers = workers
+        .filter(|it| !it.is_dead)
         .flat_map(|worker| &worker.tiers);
-    let rows = rows(&snapshots);
+    let once = datasets().filter(|(_, it)| !it.is_counted_twice());
     Ok(Overview {
         problems: paged(
             snapshots
@@ -87,12 +88,12 @@ pub(crate) async fn overview(scope: &Scope, query: &Query) -> Result<Overview> {
             query,
         )?,
         capacity_bytes: tiers.map(|tier| tier.quota).reduce(u64::saturating_add),
-        cached_bytes: rows
-            .iter()
-            .map(|row| row.cached_bytes)
+        cached_bytes: once
+            .map(|(_, it)| it.sum(|usage| usage.cached_bytes))
             .fold(0, u64::saturating_add),
+        limits: limits::rows(&snapshots),
         history: history(&snapshots),
-        datasets: paged(rows, &Query::default())?,
+        datasets: paged(rows(&snapshots), &Query::default())?,
     })
 }
 
@@ -113,7 +114,7 @@ pub(crate) async fn details(scope: &Scope, query: &Query) -> Result<DatasetDetai
         .iter()
         .find(|it| it.dataset.path == dataset.path)
         .expect("it is of this cluster");
-    let (mut problems, mut warmups) = (problems::of_dataset(observed), Vec::new());
+    let (mut problems, mut warmups) = (problems::of_dataset(&snapshot, observed), Vec::new());
     if snapshot.failure.is_some() {
         problems.extend(problems::of_cluster(&snapshot));
     } else if !dataset.warmups.is_empty() {
@@ -124,6 +125,7 @@ pub(crate) async fn details(scope: &Scope, query: &Query) -> Result<DatasetDetai
             .into_inner()
             .warmups
         {
+            let progress = run.progress.unwrap_or_default();
             warmups.extend(
                 dataset
                     .warmups
@@ -135,14 +137,19 @@ pub(crate) async fn details(scope: &Scope, query: &Query) -> Result<DatasetDetai
                             0 => known.name.clone(),
                             pods => format!("{} (waiting pods: {pods})", known.name),
                         },
-                        state: if run.ended_ns == 0 { "running" } else { "done" }.to_owned(),
-                        ..job_row(run.started_ns, &run.progress.unwrap_or_default())
+                        state: match progress.files_failed {
+                            _ if run.ended_ns == 0 => "running",
+                            0 => "done",
+                            _ => "failed",
+                        }
+                        .to_owned(),
+                        ..job_row(run.started_ns, &progress)
                     }),
             );
         }
     }
     Ok(DatasetDetails {
-        summary: row(observed),
+        summary: row(&snapshot, observed),
         problems,
         history: history(std::slice::from_ref(&snapshot)),
         mounts: observed
@@ -188,7 +195,7 @@ fn mount_row(mount: &Mount, usage: &MountUsage) -> MountRow {
     let facts = [
         (
             "Sync",
-            (usage.frozen.is_none() && option(option::COMMIT).is_none())
+            (usage.frozen.is_none() && !mount.uri.is_empty() && option(option::COMMIT).is_none())
                 .then(|| format!("{}; last listing {}", mount.sync, ago(usage.last_sync_ns))),
         ),
         ("Commit", option(option::COMMIT)),

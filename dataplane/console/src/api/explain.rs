@@ -11,7 +11,7 @@ use crate::{
     text::shown,
     views::{Explained, Place},
 };
-use forebay_proto::v1::{ExplainRequest, activity_response::WorkerActivity, explanation};
+use forebay_proto::v1::{ExplainRequest, Traffic, activity_response::WorkerActivity, explanation};
 use forebay_types::mount_option::{WRITE, WRITE_OFF};
 use http::StatusCode;
 
@@ -24,14 +24,14 @@ pub(crate) async fn explain(scope: &Scope, query: &Query) -> Result<Explained> {
     }
     let path = scope.path(query)?;
     let request = ExplainRequest { path: path.clone() };
-    let found = scope
-        .around(&path)?
-        .0
-        .insight()?
-        .explain(request)
-        .await?
-        .into_inner();
-    let uri = shown(found.uri.as_bytes());
+    let (cluster, dataset) = scope.around(&path)?;
+    let found = cluster.insight()?.explain(request).await?.into_inner();
+    let is_foreign = dataset.is_claim && !cluster.is_whole;
+    let uri = if is_foreign {
+        "its store".to_owned()
+    } else {
+        shown(found.uri.as_bytes())
+    };
     let what = if found.is_directory {
         "directory".to_owned()
     } else {
@@ -105,7 +105,11 @@ async fn pod(scope: &Scope, typed: &str) -> Result<Explained> {
                     .workers
                     .iter()
                     .find(|worker| worker.node == pod.node);
-                let (state, hint) = volume(worker, modes.any(|mode| mode != WRITE_OFF));
+                let (state, hint) = volume(
+                    worker,
+                    snapshot.datasets[0].traffic,
+                    modes.any(|mode| mode != WRITE_OFF),
+                );
                 (explained.subject, explained.summary) =
                     (format!("pod/{name}"), format!("on node {}", pod.node));
                 explained.places.push(Place {
@@ -128,8 +132,12 @@ async fn pod(scope: &Scope, typed: &str) -> Result<Explained> {
     Ok(explained)
 }
 
-/// How a node serves a Dataset, and advice if that could be better.
-fn volume(worker: Option<&WorkerActivity>, is_writable: bool) -> (String, Option<&'static str>) {
+/// How a node serves a Dataset, and advice if that could be better. `all`: its traffic on all nodes.
+fn volume(
+    worker: Option<&WorkerActivity>,
+    all: Traffic,
+    is_writable: bool,
+) -> (String, Option<&'static str>) {
     let Some(worker) = worker else {
         let advice = "Every byte crosses the network; run the pod on a node with a worker, or widen the node selector of the workers.";
         return ("the node has no worker".to_owned(), Some(advice));
@@ -146,10 +154,12 @@ fn volume(worker: Option<&WorkerActivity>, is_writable: bool) -> (String, Option
         _ if is_writable => "passthrough only for read-only volumes".to_owned(),
         release => format!("passthrough with Linux {release}"),
     };
-    let bytes @ [node, peers, store] = origins(worker);
+    let bytes @ [node, peers, store] = origins(worker.traffic.unwrap_or_default(), all);
     let [of_node, of_peers, of_store] =
         bytes.map(|part| percent(part, node.saturating_add(peers).saturating_add(store)));
-    let advice = if store > node.max(peers) {
+    let advice = if bytes == [0; 3] {
+        Some("The node has read nothing of it yet; ask again when the pod reads.")
+    } else if store >= node.max(peers) {
         Some(
             "Most bytes come from the store; warm the Dataset up, and see 'usage' for what a larger cache would give.",
         )
@@ -170,44 +180,43 @@ fn volume(worker: Option<&WorkerActivity>, is_writable: bool) -> (String, Option
     )
 }
 
-/// Where the opened bytes came from: the node, peers, the store. Fetches for loads and for peers are not among them.
-fn origins(worker: &WorkerActivity) -> [u64; 3] {
-    let traffic = worker.traffic.unwrap_or_default();
-    let missed = traffic
-        .bytes_opened
-        .saturating_sub(worker.bytes_opened_whole);
-    let peers = traffic.bytes_from_peers.min(missed);
-    let store = traffic.bytes_from_store.min(missed - peers);
-    [traffic.bytes_opened - peers - store, peers, store]
+/// Where the bytes that a node has read came from: the node, peers, the store. What a peer had to fetch first counts for the store.
+fn origins(own: Traffic, all: Traffic) -> [u64; 3] {
+    let missed_by_peers = all
+        .bytes_missed
+        .saturating_sub(own.bytes_missed)
+        .min(own.bytes_from_peers);
+    let store = own
+        .bytes_missed
+        .saturating_add(missed_by_peers)
+        .min(own.bytes_read);
+    let peers = (own.bytes_from_peers - missed_by_peers).min(own.bytes_read - store);
+    [own.bytes_read - store - peers, peers, store]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use forebay_proto::v1::Traffic;
 
     #[test]
-    fn only_a_dataset_that_was_read_cold_should_be_warmed_up() {
-        let after = |bytes_opened_whole| {
-            let traffic = Some(Traffic {
-                bytes_opened: 100,
-                bytes_from_store: 100,
-                ..Traffic::default()
-            });
-            volume(
-                Some(&WorkerActivity {
-                    traffic,
-                    bytes_opened_whole,
-                    ..WorkerActivity::default()
-                }),
-                false,
-            )
+    fn only_what_was_fetched_for_a_reader_comes_from_the_store() {
+        let read = |bytes_from_peers, bytes_missed| Traffic {
+            bytes_read: 100,
+            bytes_from_store: 500,
+            bytes_from_peers,
+            bytes_missed,
+            ..Traffic::default()
         };
-        assert!(after(0).1.unwrap().contains("warm the Dataset up"));
-        let (state, advice) = after(100);
-        assert!(
-            state.contains("from the node 100 %") && advice.is_none(),
-            "{state}"
+        assert_eq!(origins(read(0, 120), read(0, 120)), [0, 0, 100], "cold");
+        assert_eq!(
+            origins(read(50, 50), read(50, 100)),
+            [0, 0, 100],
+            "cold, with a peer"
+        );
+        assert_eq!(
+            origins(read(50, 0), read(50, 0)),
+            [50, 50, 0],
+            "loaded before"
         );
     }
 }

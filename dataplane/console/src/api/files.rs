@@ -16,7 +16,10 @@ use http::StatusCode;
 /// Results of one answer, unless the query says otherwise; and Datasets in the list of the root.
 const ROWS: u32 = 100;
 
-fn row(name: &[u8], path: &[u8], attr: Option<Attr>, cached_bytes: Option<u64>) -> FileRow {
+/// Most bytes of a glob that the masters take.
+const MAX_GLOB: usize = 256;
+
+fn row(name: &[u8], path: &[u8], attr: Option<Attr>) -> FileRow {
     let Attr {
         directory,
         size,
@@ -29,11 +32,11 @@ fn row(name: &[u8], path: &[u8], attr: Option<Attr>, cached_bytes: Option<u64>) 
         is_directory: directory,
         size,
         mtime_ns,
-        cached_bytes,
+        ..FileRow::default()
     }
 }
 
-fn empty(scope: &Scope, path: &[u8]) -> Files {
+pub(crate) fn empty(scope: &Scope, path: &[u8]) -> Files {
     let mut above = Vec::new();
     if let Ok((_, dataset)) = scope.around(path) {
         above.push((dataset.title(), encode(dataset.path.as_bytes())));
@@ -75,7 +78,7 @@ pub(crate) async fn browse(scope: &Scope, query: &Query) -> Result<Files> {
         });
         let rows = datasets
             .iter()
-            .map(|it| row(it.title().as_bytes(), it.path.as_bytes(), attr, None));
+            .map(|it| row(it.title().as_bytes(), it.path.as_bytes(), attr));
         files.entries = rows.take(ROWS as usize).collect();
         if let Some(last) = files
             .entries
@@ -98,16 +101,44 @@ pub(crate) async fn browse(scope: &Scope, query: &Query) -> Result<Files> {
         files.cursor = encode(&last.name);
     }
     let above = path.strip_suffix(b"/").unwrap_or(&path);
-    let rows = listed.entries.iter().map(|it| {
-        row(
-            &it.name,
-            &[above, b"/", &it.name].concat(),
-            it.attr,
-            Some(it.cached_bytes),
-        )
+    let rows = listed.entries.iter().map(|it| FileRow {
+        size: it.bytes_below.max(
+            it.attr
+                .filter(|attr| !attr.directory)
+                .map_or(0, |attr| attr.size),
+        ),
+        cached_bytes: Some(it.cached_bytes),
+        is_partial: it.is_partial,
+        ..row(&it.name, &[above, b"/", &it.name].concat(), it.attr)
     });
     files.entries = rows.collect();
     Ok(files)
+}
+
+/// The glob for what people type into the page: a glob if it has a `*`, or else a part of a name. Of a path, its last name counts.
+fn glob_of(typed: &str) -> Option<String> {
+    let name = typed.trim().rsplit('/').find(|name| !name.is_empty())?;
+    if name.contains('*') {
+        return Some(name.to_owned());
+    }
+    let plain = format!("*{}*", globset::escape(name).replace('\\', r"\\"));
+    // The masters ignore the case of ASCII letters only.
+    let either_case = plain.chars().map(|letter| {
+        let (lower, upper) = (
+            letter.to_lowercase().to_string(),
+            letter.to_uppercase().to_string(),
+        );
+        if letter.is_ascii() || lower == upper {
+            letter.to_string()
+        } else {
+            format!("{{{lower},{upper}}}")
+        }
+    });
+    Some(
+        Some(either_case.collect())
+            .filter(|glob: &String| glob.len() <= MAX_GLOB)
+            .unwrap_or(plain),
+    )
 }
 
 fn filters(query: &Query) -> Result<SearchRequest> {
@@ -125,14 +156,10 @@ fn filters(query: &Query) -> Result<SearchRequest> {
     let limit = query.value("limit", "1 to 1000", |text| {
         text.parse().ok().filter(|it| (1..=1000).contains(it))
     })?;
-    // `q` is what people type into the page: a glob, or else a part of the name.
-    let name = match query.text("q").trim() {
-        "" => query.text("name"),
-        glob if glob.contains(['*', '?']) => glob.to_owned(),
-        part => format!("*{}*", globset::escape(part).replace('\\', r"\\")),
-    };
+    let typed = glob_of(&query.text("q"));
     Ok(SearchRequest {
-        name,
+        ignores_case: typed.is_some(),
+        name: typed.unwrap_or_else(|| query.text("name")),
         kind: kind.unwrap_or(Kind::Any).into(),
         min_size: size("min_size")?,
         max_size: size("max_size")?,
@@ -183,7 +210,7 @@ pub(crate) async fn search(scope: &Scope, query: &Query) -> Result<Files> {
             answer
                 .found
                 .iter()
-                .map(|it| row(&it.path, &it.path, it.attr, None)),
+                .map(|it| row(&it.path, &it.path, it.attr)),
         );
         (files.scanned, files.unlisted) = (
             files.scanned + answer.scanned,
@@ -203,4 +230,20 @@ pub(crate) async fn search(scope: &Scope, query: &Query) -> Result<Files> {
         );
     }
     Ok(files)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn what_people_type_is_found() {
+        for (typed, glob) in [
+            (" s3://lake/train/part-1.parquet ", "*part-1.parquet*"),
+            ("/data/train/", "*train*"),
+            ("why?", "*why[?]*"),
+            ("part-?.*", "part-?.*"),
+            ("Über", "*{ü,Ü}ber*"),
+        ] {
+            assert_eq!(super::glob_of(typed).unwrap(), glob);
+        }
+    }
 }

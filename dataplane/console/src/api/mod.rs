@@ -4,6 +4,7 @@ pub(crate) mod actions;
 pub(crate) mod datasets;
 pub(crate) mod explain;
 pub(crate) mod files;
+mod limits;
 pub(crate) mod masters;
 mod problems;
 mod selection;

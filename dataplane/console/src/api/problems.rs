@@ -1,168 +1,86 @@
-//! What needs attention. The conditions of Kubernetes say that; without them, the report does. Pure.
+//! Gives each problem to the Dataset or cluster that shows it. Pure.
 
 use super::snapshot::{Observed, Snapshot};
-use crate::{query::encode, scope::Problem, text::shown, views::Finding};
-use forebay_proto::v1::{FreezeStatus, event_status::State};
+use crate::{query::encode, scope::Problem as Condition, text::shown, views::Finding};
+use forebay_health::{Object, Problem, Reason};
 
-/// A worker that is silent for this long has missed three heartbeats, also in the largest cluster.
-const SILENT_MS: u64 = 32_000;
-/// The words with which the remedy in a message starts.
-const VERBS: &str = "add ask change check choose create delete enlarge free give grant install keep lower make mount raise remove restart run see set start upgrade use wait";
-
-fn finding(subject: &str, id: &str, Problem { reason, message }: &Problem) -> Finding {
-    let message = shown(message.as_bytes());
-    let is_remedy = |rest: &str| {
-        VERBS
-            .split(' ')
-            .any(|verb| rest.split(' ').next() == Some(verb))
-    };
-    let mut cuts = message
-        .match_indices([':', ';'])
-        .map(|(at, _)| (&message[..at], message[at + 1..].trim_start()));
-    let fallback = match reason.as_str() {
-        "EventsFailing" => {
-            "check the queue or webhook; until then, changes show after the sync interval"
-                .to_owned()
-        }
-        _ => format!("see {reason} in docs/operate/troubleshooting.md"),
-    };
-    let (what, remedy) = cuts
-        .find(|(_, rest)| is_remedy(rest))
-        .unwrap_or((&message, &fallback));
+fn finding(subject: String, id: &str, problem: &Problem) -> Finding {
     Finding {
-        subject: subject.to_owned(),
+        subject,
         id: id.to_owned(),
-        reason: reason.clone(),
-        message: what.to_owned(),
-        remedy: remedy.to_owned(),
+        reason: problem.reason.to_string(),
+        message: shown(problem.cause.as_bytes()),
+        remedy: problem.remedy.clone(),
     }
 }
 
-fn problem(reason: &str, message: String) -> Problem {
-    Problem {
-        reason: reason.to_owned(),
-        message,
+/// Adds the conditions that say more: Kubernetes also knows of pods, Secrets and mounts that were never made.
+fn add_conditions(findings: &mut Vec<Finding>, subject: &str, id: &str, conditions: &[Condition]) {
+    for Condition { reason, message } in conditions {
+        if findings.iter().all(|it| it.reason != *reason) {
+            findings.push(Finding {
+                subject: subject.to_owned(),
+                id: id.to_owned(),
+                reason: reason.clone(),
+                message: shown(message.as_bytes()),
+                remedy: format!("see {reason} in docs/operate/troubleshooting.md"),
+            });
+        }
     }
 }
 
 pub(super) fn of_cluster(snapshot: &Snapshot) -> Vec<Finding> {
-    let mut problems = snapshot.cluster.problems.clone();
-    if let Some(failure) = snapshot
-        .failure
-        .as_ref()
-        .filter(|_| !snapshot.cluster.is_missing)
-    {
-        problems.push(problem(
-            "NoAnswer",
-            format!("figures are missing: {}", failure.message),
+    let (cluster, mut findings) = (snapshot.cluster, Vec::new());
+    if snapshot.failure.is_some() && !cluster.is_missing {
+        findings.push(finding(
+            cluster.name.clone(),
+            "",
+            &forebay_health::no_leader(),
         ));
-    } else if snapshot.cluster.is_whole && problems.is_empty() {
-        if snapshot.workers.is_empty() {
-            problems.push(problem(
-                "NoWorkers",
-                "no worker is registered, so nothing can be read: start a worker, or check the log of those that run".to_owned(),
-            ));
-        }
-        for report in &snapshot.workers {
-            let worker = report.worker.as_ref().map_or("", |worker| &worker.address);
-            if report.heartbeat_age_ms > SILENT_MS {
-                problems.push(problem(
-                    "WorkerMissing",
-                    format!("worker {worker} sends no heartbeats: check its node and its log"),
-                ));
-            }
-            let faulty = report.tiers.iter().filter(|tier| !tier.fault.is_empty());
-            problems.extend(faulty.map(|it| {
-                problem(
-                    "TierFaulty",
-                    format!("tier {} of {worker}: {}; check its disk", it.dir, it.fault),
-                )
-            }));
+    }
+    for problem in snapshot
+        .problems
+        .iter()
+        .filter(|it| it.object.path().is_none())
+    {
+        let subject = match &problem.object {
+            Object::Cluster => cluster.name.clone(),
+            part => format!("{part} of {}", cluster.name),
+        };
+        if cluster.is_whole || problem.reason == Reason::NoWorkers {
+            findings.push(finding(subject, "", problem));
         }
     }
-    problems
-        .iter()
-        .map(|problem| finding(&snapshot.cluster.name, "", problem))
-        .collect()
+    add_conditions(&mut findings, &cluster.name, "", &cluster.problems);
+    findings
 }
 
-pub(super) fn of_dataset(
-    Observed {
-        dataset, mounts, ..
-    }: &Observed,
-) -> Vec<Finding> {
-    let mut problems = dataset.problems.clone();
-    for (mount, usage) in mounts.iter().filter(|_| dataset.problems.is_empty()) {
-        problems.extend(
-            usage
-                .frozen
-                .as_ref()
-                .and_then(FreezeStatus::trouble)
-                .map(|text| problem("FreezeBroken", text)),
-        );
-        if usage.stale_since_ns != 0 {
-            let text = format!(
-                "{} does not answer, so only cached files can be read: check the endpoint and the network",
-                mount.uri
-            );
-            problems.push(problem("StoreUnreachable", text));
-        }
-        if let Some(dirty) = usage.dirty.as_ref().filter(|dirty| dirty.failed > 0) {
-            problems.push(problem(
-                "UploadsFailing",
-                format!("{dirty}; check the store, and keep the workers running"),
-            ));
-        }
-        if let Some(events) = usage
-            .events
-            .as_ref()
-            .filter(|it| matches!(it.state(), State::Failed | State::MissingEvents))
+pub(super) fn of_dataset(snapshot: &Snapshot, observed: &Observed) -> Vec<Finding> {
+    let (title, id) = (
+        observed.dataset.title(),
+        encode(observed.dataset.path.as_bytes()),
+    );
+    let mut findings = Vec::new();
+    for problem in &snapshot.problems {
+        let path = problem.object.path();
+        if observed
+            .mounts
+            .iter()
+            .any(|(mount, _)| Some(&*mount.path) == path)
         {
-            problems.push(problem("EventsFailing", events.message.clone()));
-        }
-        if let Some(moving) = usage
-            .moving
-            .as_ref()
-            .filter(|moving| !moving.error.is_empty())
+            findings.push(finding(title.clone(), &id, problem));
+        } else if path.is_some()
+            && path == observed.unseen_mount.as_deref()
+            && problem.reason.fails_claims()
         {
-            problems.push(problem(
-                "MoveFailing",
-                format!(
-                    "{}; check both stores, then run 'forebay fs move'",
-                    moving.error
-                ),
-            ));
-        }
-        if let Some(rename) = usage.renames.iter().find(|rename| !rename.error.is_empty()) {
-            problems.push(problem(
-                "RenameFailing",
-                format!(
-                    "{}; check the store, or give the directory its former name",
-                    rename.error
-                ),
-            ));
+            // Its cause names a store or a file of another tenant.
+            findings.push(Finding {
+                message: "the store of the Dataset that has this claim fails".to_owned(),
+                remedy: "tell the owner of its StorageClass".to_owned(),
+                ..finding(title.clone(), &id, problem)
+            });
         }
     }
-    problems
-        .iter()
-        .map(|problem| finding(&dataset.title(), &encode(dataset.path.as_bytes()), problem))
-        .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_problem_has_a_remedy() {
-        let remedy = |message: &str| finding("", "", &problem("Reason", message.into())).remedy;
-        assert_eq!(
-            remedy("cannot list s3://b: denied: check the keys; or wait"),
-            "check the keys; or wait"
-        );
-        assert_eq!(
-            remedy("pod a: user unknown"),
-            "see Reason in docs/operate/troubleshooting.md"
-        );
-    }
+    add_conditions(&mut findings, &title, &id, &observed.dataset.problems);
+    findings
 }

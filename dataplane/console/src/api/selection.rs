@@ -35,10 +35,28 @@ impl Scope {
         if typed.is_empty() || typed.starts_with(b"/") || self.namespace.is_empty() {
             return Ok(whole);
         }
-        let relative = absolute(&[&[self.namespace.as_bytes()], &names[..]].concat());
+        let relative = self.of_claim(absolute(
+            &[&[self.namespace.as_bytes()], &names[..]].concat(),
+        ));
         // Tables show a Dataset as NAMESPACE/NAME.
+        let whole = self.of_claim(whole);
         let is_as_shown = self.around(&relative).is_err() && self.around(&whole).is_ok();
         Ok(if is_as_shown { whole } else { relative })
+    }
+
+    /// People name a claim like a Dataset, but its directory is elsewhere. Other paths stay as they are.
+    fn of_claim(&self, path: Bytes) -> Bytes {
+        let mut claims = self
+            .clusters
+            .iter()
+            .flat_map(|it| &it.datasets)
+            .filter(|it| it.is_claim);
+        let moved = claims.find_map(|claim| {
+            let named = format!("/{}/{}", claim.namespace, claim.name);
+            is_within(&path, named.as_bytes())
+                .then(|| [claim.path.as_bytes(), &path[named.len()..]].concat())
+        });
+        moved.map_or(path, Bytes::from)
     }
 
     /// The innermost Dataset that contains a path.

@@ -2,19 +2,21 @@
 
 use super::Result;
 use crate::scope::{Cluster, Dataset, Refusal};
+use forebay_health::Problem;
 use forebay_proto::v1::{
-    ActivityRequest, ActivityResponse, Mount, MountUsage, ReportRequest, Traffic,
-    admin_client::AdminClient, insight_client::InsightClient, report_response::WorkerReport,
+    ActivityRequest, ActivityResponse, Mount, MountUsage, ReportRequest, ReportResponse, Traffic,
+    admin_client::AdminClient, insight_client::InsightClient,
 };
 use forebay_rpc::MAX_MESSAGE;
+use forebay_types::mount_option::WRITE;
 use futures::future::join_all;
 use http::StatusCode;
-use std::{collections::HashMap, path::Path, time::Duration};
+use std::{collections::HashMap, mem::take, path::Path, time::Duration};
 use tokio::time::timeout;
 use tonic::transport::Channel;
 
 /// One cluster that hangs must not keep the others from being shown.
-const PATIENCE: Duration = Duration::from_secs(5);
+const PATIENCE: Duration = Duration::from_secs(4);
 
 impl Cluster {
     fn channel(&self) -> Result<Channel> {
@@ -22,10 +24,7 @@ impl Cluster {
     }
 
     fn no_leader(&self) -> Refusal {
-        let text = format!(
-            "no master leads {}: check that most of its masters run",
-            self.name
-        );
+        let text = format!("{}: {}", self.name, forebay_health::no_leader().message());
         Refusal::new(StatusCode::SERVICE_UNAVAILABLE, text)
     }
 
@@ -66,19 +65,29 @@ pub(super) struct Snapshot<'a> {
     /// Why figures are missing.
     pub(super) failure: Option<Refusal>,
     pub(super) datasets: Vec<Observed<'a>>,
-    /// Empty unless the caller may see the whole cluster.
-    pub(super) workers: Vec<WorkerReport>,
+    /// Without its mounts. It has workers, masters and other tenants only if the caller may see the whole cluster.
+    pub(super) report: ReportResponse,
+    /// Of the whole cluster, also those that the caller may not see.
+    pub(super) problems: Vec<Problem>,
     /// Of the mounts of `datasets`.
     pub(super) activity: ActivityResponse,
 }
 
 pub(super) struct Observed<'a> {
     pub(super) dataset: &'a Dataset,
+    /// A claim has one, with the path of its directory.
     pub(super) mounts: Vec<(Mount, MountUsage)>,
+    /// Of a claim: the path of the mount around it, unless the caller sees that.
+    pub(super) unseen_mount: Option<String>,
     pub(super) traffic: Traffic,
 }
 
 impl Observed<'_> {
+    /// Whether its figures are also among those of another Dataset of the caller.
+    pub(super) fn is_counted_twice(&self) -> bool {
+        self.dataset.is_claim && self.unseen_mount.is_none()
+    }
+
     pub(super) fn sum(&self, of: fn(&MountUsage) -> u64) -> u64 {
         self.mounts
             .iter()
@@ -92,7 +101,7 @@ impl<'a> Snapshot<'a> {
         join_all(clusters.iter().map(|cluster| Snapshot::of(cluster, detail))).await
     }
 
-    /// The same for answers that would be wrong without one of the clusters.
+    /// For answers that would be wrong without one of the clusters.
     pub(super) async fn complete(
         clusters: &'a [Cluster],
         detail: Detail,
@@ -107,6 +116,7 @@ impl<'a> Snapshot<'a> {
         let observed = |dataset| Observed {
             dataset,
             mounts: Vec::new(),
+            unseen_mount: None,
             traffic: Traffic::default(),
         };
         let datasets = cluster.datasets.iter().map(observed).collect();
@@ -114,7 +124,8 @@ impl<'a> Snapshot<'a> {
             cluster,
             failure: None,
             datasets,
-            workers: Vec::new(),
+            report: ReportResponse::default(),
+            problems: Vec::new(),
             activity: ActivityResponse::default(),
         };
         snapshot.failure = timeout(PATIENCE, snapshot.fill(detail))
@@ -125,43 +136,82 @@ impl<'a> Snapshot<'a> {
     }
 
     async fn fill(&mut self, detail: Detail) -> Result<()> {
-        let report = self
-            .cluster
-            .admin()?
-            .report(ReportRequest {})
-            .await?
-            .into_inner();
-        let (find, mut mounts) = (self.cluster.finder(), Vec::new());
-        for (mount, usage) in report.mounts.into_iter().zip(report.usage) {
-            if let Some(at) = find(&mount.path) {
-                mounts.push(mount.id);
-                self.datasets[at].mounts.push((mount, usage));
-            }
-        }
-        if self.cluster.is_whole {
-            self.workers = report.workers;
-        } else if mounts.is_empty() {
+        let report = self.cluster.admin()?.report(ReportRequest {}).await?;
+        let mut request = self.arrange(report.into_inner());
+        if !self.cluster.is_whole && request.mounts.is_empty() && request.claims.is_empty() {
             return Ok(());
         }
-        let request = ActivityRequest {
-            mounts,
-            with_history: detail == Detail::History,
-            with_workers: detail == Detail::Workers,
-            with_masters: false,
-        };
+        request.with_history = detail == Detail::History;
+        request.with_workers = detail == Detail::Workers;
         self.activity = self
             .cluster
             .insight()?
             .activity(request)
             .await?
             .into_inner();
+        let ActivityResponse { mounts, claims, .. } = &self.activity;
         for observed in &mut self.datasets {
-            observed.traffic = observed
-                .mounts
-                .iter()
-                .filter_map(|(mount, _)| self.activity.mounts.get(&mount.id).copied())
-                .sum();
+            let traffic = observed.mounts.iter().filter_map(|(mount, _)| {
+                if observed.dataset.is_claim {
+                    claims.get(&mount.path)
+                } else {
+                    mounts.get(&mount.id)
+                }
+            });
+            observed.traffic = traffic.copied().sum();
         }
         Ok(())
+    }
+
+    /// Keeps what the caller may see of a report. Returns the request for the activity of that.
+    fn arrange(&mut self, mut report: ReportResponse) -> ActivityRequest {
+        self.problems = forebay_health::problems(&report);
+        let (find, mut request) = (self.cluster.finder(), ActivityRequest::default());
+        for (mount, usage) in take(&mut report.mounts)
+            .into_iter()
+            .zip(take(&mut report.usage))
+        {
+            let around = find(&mount.path);
+            for (path, of_claim) in &usage.claims {
+                let found = find(path).map(|at| &mut self.datasets[at]);
+                if let Some(claim) = found.filter(|it| it.dataset.is_claim) {
+                    request.claims.push(path.clone());
+                    claim.unseen_mount = around.is_none().then(|| mount.path.clone());
+                    claim
+                        .mounts
+                        .push((as_claim(&mount, path), of_claim.clone()));
+                }
+            }
+            if let Some(at) = around {
+                request.mounts.push(mount.id);
+                self.datasets[at].mounts.push((mount, usage));
+            }
+        }
+        if self.cluster.is_whole {
+            self.report = report;
+        } else {
+            let own = |namespace: &String| {
+                self.cluster
+                    .datasets
+                    .iter()
+                    .any(|it| it.namespace == *namespace)
+            };
+            report.tenants.retain(|namespace, _| own(namespace));
+            self.report.tenants = report.tenants;
+        }
+        request
+    }
+}
+
+/// What the tenant of a claim may know of the mount around it.
+fn as_claim(mount: &Mount, path: &str) -> Mount {
+    let write = mount.options.get_key_value(WRITE);
+    Mount {
+        path: path.to_owned(),
+        options: write
+            .map(|(name, mode)| (name.clone(), mode.clone()))
+            .into_iter()
+            .collect(),
+        ..Mount::default()
     }
 }

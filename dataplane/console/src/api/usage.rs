@@ -1,7 +1,7 @@
 //! What Datasets have used, spent and saved.
 
 use super::{
-    PAGE, Result, now_ns, paged,
+    PAGE, Result, limits, now_ns, paged,
     snapshot::{Detail, Snapshot},
 };
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
     text::shown,
     views::{Prediction, Unread, Usage, UsageRow},
 };
-use forebay_proto::v1::DailyUsageRequest;
+use forebay_proto::v1::{DailyUsageRequest, MountUsage};
 use forebay_types::duration;
 use std::{cmp::Reverse, collections::BTreeMap, fmt::Write as _};
 
@@ -91,6 +91,11 @@ async fn each_day(
     Ok(())
 }
 
+fn cached_outside_of_claims(usage: &MountUsage) -> u64 {
+    let claims = usage.claims.values().map(|claim| claim.cached_bytes);
+    claims.fold(usage.cached_bytes, u64::saturating_sub)
+}
+
 pub(crate) async fn usage(scope: &Scope, query: &Query) -> Result<Usage> {
     let ((first, today), mut usage) = (period(query)?, Usage::default());
     let named = |name| UsageRow {
@@ -106,12 +111,14 @@ pub(crate) async fn usage(scope: &Scope, query: &Query) -> Result<Usage> {
         named("total".to_owned()),
         (first..=today).map(|day| named(date(day))).collect(),
     );
+    let snapshots = Snapshot::complete(&scope.clusters, Detail::Workers).await?;
+    usage.limits = limits::rows(&snapshots);
     for Snapshot {
         cluster,
         datasets,
         activity,
         ..
-    } in Snapshot::complete(&scope.clusters, Detail::Workers).await?
+    } in snapshots
     {
         // With each, the days of the last month without an open; `None` after one with.
         let mut sums: Vec<_> = cluster
@@ -138,7 +145,7 @@ pub(crate) async fn usage(scope: &Scope, query: &Query) -> Result<Usage> {
         for ((row, unread), observed) in sums.into_iter().zip(datasets) {
             let (namespace, cached_bytes) = (
                 &observed.dataset.namespace,
-                observed.sum(|usage| usage.cached_bytes),
+                observed.sum(cached_outside_of_claims),
             );
             let remedy = if namespace.is_empty() {
                 "--option 'cache_rules=**:ttl=7d'"

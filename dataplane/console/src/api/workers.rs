@@ -11,9 +11,14 @@ use crate::{
     views::{JobRow, Paged, TierRow, Top, TopRow, WorkerRow},
 };
 use forebay_proto::v1::{
-    JobProgress, JobsRequest, Traffic, activity_response::WorkerActivity, job::State,
+    JobProgress, JobsRequest, Traffic, Worker,
+    job::State,
+    report_response::{Missing, WorkerReport},
 };
-use std::{cmp::Reverse, collections::HashMap};
+use std::{
+    cmp::Reverse,
+    collections::{HashMap, HashSet},
+};
 
 /// The jobs whose subject and errors are all within one mount. Only those are shown to a tenant.
 const OF_ONE_MOUNT: [&str; 7] = [
@@ -25,14 +30,6 @@ const OF_ONE_MOUNT: [&str; 7] = [
     "move",
     "survey",
 ];
-
-fn name(worker: &WorkerActivity) -> String {
-    if worker.node.is_empty() {
-        format!("{:016x}", worker.id)
-    } else {
-        worker.node.clone()
-    }
-}
 
 pub(crate) async fn list(scope: &Scope, query: &Query) -> Result<Paged<WorkerRow>> {
     let whole: Vec<_> = scope
@@ -60,10 +57,31 @@ pub(crate) async fn list(scope: &Scope, query: &Query) -> Result<Paged<WorkerRow
             .iter()
             .map(|it| (it.id, it))
             .collect();
-        for report in snapshot.workers {
+        // This leader has never heard from them.
+        let known: HashSet<_> = snapshot
+            .report
+            .workers
+            .iter()
+            .filter_map(|it| Some(it.worker.as_ref()?.id))
+            .collect();
+        let unheard = snapshot
+            .report
+            .missing_workers
+            .into_iter()
+            .filter(|it| !known.contains(&it.id));
+        let unheard = unheard.map(|Missing { id, address, name }| WorkerReport {
+            worker: Some(Worker {
+                id,
+                address,
+                ..Worker::default()
+            }),
+            name,
+            ..WorkerReport::default()
+        });
+        for report in snapshot.report.workers.into_iter().chain(unheard) {
             let worker = report.worker.unwrap_or_default();
             let active = live.get(&worker.id).copied();
-            let name = active.map_or_else(|| format!("{:016x}", worker.id), name);
+            let name = shown(report.name.as_bytes());
             let state = match drains
                 .iter()
                 .find(|job| job.subject == name || job.subject == worker.address)
@@ -72,6 +90,7 @@ pub(crate) async fn list(scope: &Scope, query: &Query) -> Result<Paged<WorkerRow
                 _ if report.tiers.iter().any(|tier| !tier.fault.is_empty()) => "faulty",
                 Some(job) if job.state() == State::Watching => "drained",
                 Some(_) => "draining",
+                None if report.tiers.iter().any(|tier| !tier.bound.is_empty()) => "full",
                 None => "ready",
             };
             let tiers = report.tiers.into_iter().map(|tier| TierRow {
@@ -80,13 +99,12 @@ pub(crate) async fn list(scope: &Scope, query: &Query) -> Result<Paged<WorkerRow
                 used_bytes: tier.used,
                 quota_bytes: tier.quota,
                 fault: shown(tier.fault.as_bytes()),
+                bound: shown(tier.bound.as_bytes()),
             });
             let facts = active.and_then(|it| it.facts.as_ref());
-            let node = active.map(|it| &it.node).filter(|node| !node.is_empty());
-            let node = node.or(facts.map(|it| &it.host_name));
             rows.push(WorkerRow {
+                node: name.clone(),
                 name,
-                node: node.map_or_else(String::new, |node| shown(node.as_bytes())),
                 address: shown(worker.address.as_bytes()),
                 version: facts.map_or_else(String::new, |it| shown(it.version.as_bytes())),
                 cluster: snapshot.cluster.name.clone(),
@@ -123,7 +141,7 @@ pub(crate) async fn top(scope: &Scope) -> Result<Top> {
             traffic: it.traffic,
         }));
         let workers = activity.workers.iter().map(|it| TopRow {
-            name: name(it),
+            name: shown(it.node.as_bytes()),
             traffic: it.traffic.unwrap_or_default(),
         });
         top.workers

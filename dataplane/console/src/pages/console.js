@@ -6,17 +6,25 @@ const OFFLINE = "The console does not answer, so these figures are old. Check th
 const body = document.getElementById("body");
 const notice = document.getElementById("status");
 
+function tell(text, isError = false) {
+  notice.textContent = text;
+  notice.classList.toggle("error", isError);
+}
+
 async function refresh() {
   try {
     const text = await (await fetch(location.href)).text();
-    const fresh = new DOMParser().parseFromString(text, "text/html").getElementById("body");
+    const page = new DOMParser().parseFromString(text, "text/html");
+    // An error has begun or ended, so the heading differs, too.
+    if (page.title !== document.title) return location.reload();
+    const fresh = page.getElementById("body");
     const focused = body.contains(document.activeElement) && document.activeElement.getAttribute("href");
     body.replaceChildren(...fresh.childNodes);
     const links = [...body.querySelectorAll("a")];
     links.find((link) => link.getAttribute("href") === focused)?.focus({ preventScroll: true });
-    if (notice.textContent === OFFLINE) notice.textContent = "";
+    if (notice.textContent === OFFLINE) tell("");
   } catch {
-    notice.textContent = OFFLINE;
+    tell(OFFLINE, true);
   }
 }
 
@@ -26,17 +34,18 @@ async function keepCurrent() {
 }
 
 document.addEventListener("click", async ({ target }) => {
-  notice.textContent = "";
+  tell("");
   const { action, confirm: question } = target.dataset;
   if (!action || (question && !confirm(question))) return;
-  notice.textContent = "Working…";
+  tell("Working…");
   try {
     const request = { method: "POST", headers: { "X-Forebay-Action": "1" } };
-    const { message } = await (await fetch(`api/v1/${action}`, request)).json();
+    const response = await fetch(`api/v1/${action}`, request);
+    const { message } = await response.json();
     await refresh();
-    notice.textContent = message;
+    tell(message, !response.ok);
   } catch {
-    notice.textContent = OFFLINE;
+    tell(OFFLINE, true);
   }
 });
 

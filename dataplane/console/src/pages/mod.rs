@@ -4,14 +4,14 @@ mod chart;
 mod parts;
 
 use crate::{
-    query::Query,
+    query::{Query, encode},
     tables::{
         self,
         format::{count, dollars, percent, size},
     },
     views::{
-        DatasetDetails, DatasetRow, Explained, Files, JobRow, MasterRow, Minute, Overview, Paged,
-        Usage, WorkerRow,
+        DatasetDetails, DatasetRow, Explained, Files, JobRow, LimitRow, MasterRow, Minute,
+        Overview, Paged, Usage, WorkerRow,
     },
 };
 use chart::Chart;
@@ -22,6 +22,8 @@ use parts::{actions, page, pager, problems, table, tile};
 
 /// Datasets in the overview.
 const BUSIEST: usize = 8;
+/// Pages that one can go back, before the way leads to the first.
+const TRAIL: usize = 20;
 const NO_DATASETS: &str = "No Datasets here. Create one, or mount a store with 'forebay fs mount'.";
 
 pub(crate) fn refusal(status: StatusCode, message: &str) -> Markup {
@@ -30,14 +32,23 @@ pub(crate) fn refusal(status: StatusCode, message: &str) -> Markup {
         title,
         status.is_server_error(),
         &html! { h1 { (title) } },
-        &html! { p.problem { (message) } },
+        &html! { p.problem role="alert" { (message) } },
     )
 }
 
 /// The tiles and charts of the last hour, after a tile about the cache.
 fn last_hour(cached: &Markup, history: &[Minute]) -> Markup {
     let hour: Traffic = history.iter().map(|minute| minute.traffic).sum();
-    let read = format!("of {} read, last hour", size(hour.bytes_read));
+    let minutes = history
+        .iter()
+        .map(|minute| minute.seconds)
+        .sum::<u32>()
+        .div_ceil(60);
+    let period = match minutes {
+        59.. => "last hour".to_owned(),
+        _ => format!("last {minutes} min"),
+    };
+    let read = format!("of {} read, {period}", size(hour.bytes_read));
     let opens = format!("of {} opens found the whole file", count(hour.opens));
     html! {
         div.tiles {
@@ -46,8 +57,13 @@ fn last_hour(cached: &Markup, history: &[Minute]) -> Markup {
             (tile("Open hits", &percent(hour.opens_whole, hour.opens), &opens))
             (tile("From stores", &size(hour.bytes_from_store), &format!("in {} requests", count(hour.requests()))))
         }
+        @if (1..59).contains(&minutes) { p.note { "The traffic is that of the " (period) ", since the present master leads." } }
         (chart::traffic(history))
     }
+}
+
+fn limits(rows: &[LimitRow]) -> Markup {
+    html! { @if !rows.is_empty() { h2 { "Limits" } (table(&tables::limits(rows), "")) } }
 }
 
 pub(crate) fn overview(view: &Overview, query: &Query) -> Markup {
@@ -62,6 +78,7 @@ pub(crate) fn overview(view: &Overview, query: &Query) -> Markup {
         (last_hour(&tile("Cached", &size(view.cached_bytes), capacity.as_deref().unwrap_or("with every copy")), &view.history))
         h2 { "Datasets" @if view.datasets.total > BUSIEST { a href="datasets" { "All " (count(view.datasets.total as u64)) } } }
         (table(&tables::datasets(busiest), NO_DATASETS))
+        (limits(&view.limits))
     };
     page("Overview", true, &html! { h1 { "Overview" } }, &body)
 }
@@ -99,12 +116,16 @@ pub(crate) fn dataset(view: &DatasetDetails, query: &Query) -> Markup {
         ..
     } = &view.summary;
     let note = format!(
-        "of {} in {} {}files",
+        "of {} in {} files{}",
         size(*bytes),
         count(*files),
-        if *is_listed { "" } else { "listed " }
+        if *is_listed {
+            ""
+        } else {
+            "; some directories were never listed"
+        }
     );
-    let head = html! { h1 { (name) } div.tools { a.button href={ "files?path=" (id) } { "Files" } (actions(id)) } };
+    let head = html! { h1 { (name) } div.tools { a.button href={ "files?path=" (id) } { "Files" } (actions(id, name)) } };
     let body = html! {
         (problems(&view.problems))
         (last_hour(&tile("Cached", &percent(*unique_bytes, *bytes), &note), &view.history))
@@ -113,7 +134,7 @@ pub(crate) fn dataset(view: &DatasetDetails, query: &Query) -> Markup {
         @for mount in &view.mounts {
             dl.card {
                 dt { "Path" } dd { code { (mount.path) } }
-                dt { "Store" } dd { code { (mount.uri) } }
+                @if !mount.uri.is_empty() { dt { "Store" } dd { code { (mount.uri) } } }
                 @for (name, fact) in &mount.facts { dt { (name) } dd { (fact) } }
             }
         }
@@ -129,7 +150,7 @@ fn files_head(view: &Files, query: &Query) -> Markup {
             a href="files" { "Files" }
             @for (name, id) in &view.above { span aria-hidden="true" { "›" } a href={ "files?path=" (id) } { (name) } }
         }
-        @if !view.above.is_empty() { div.tools { (actions(&view.id)) } }
+        @if !view.above.is_empty() { div.tools { (actions(&view.id, &view.path)) } }
         form.wide action="search" role="search" {
             input type="hidden" name="path" value=(query.text("path"));
             input type="search" name="q" value=(query.text("q")) placeholder="Part of a name, or *.parquet" aria-label="Name";
@@ -140,8 +161,27 @@ fn files_head(view: &Files, query: &Query) -> Markup {
     }
 }
 
+/// The links to the next page and to the one before. `trail` has the cursors of the last pages.
 fn more(view: &Files, query: &Query, label: &str) -> Markup {
-    html! { @if !view.cursor.is_empty() { nav.pager aria-label="Pages" { a.button href=(query.with("cursor", &view.cursor)) { (label) } } } }
+    let (cursor, trail) = (encode(query.bytes("cursor")), query.text("trail"));
+    let trail: Vec<_> = trail.split(',').collect();
+    let previous = query
+        .and("trail", trail[1..].join(",").as_bytes())
+        .with("cursor", trail[0]);
+    let onward = [&[cursor.as_str()], &trail[..trail.len().min(TRAIL)]]
+        .concat()
+        .join(",");
+    let next = query
+        .and("trail", onward.as_bytes())
+        .with("cursor", &view.cursor);
+    html! {
+        @if !cursor.is_empty() || !view.cursor.is_empty() {
+            nav.pager aria-label="Pages" {
+                @if !cursor.is_empty() { a.button href=(previous) { "Previous" } }
+                @if !view.cursor.is_empty() { a.button href=(next) { (label) } }
+            }
+        }
+    }
 }
 
 pub(crate) fn files(view: &Files, query: &Query) -> Markup {
@@ -152,13 +192,27 @@ pub(crate) fn files(view: &Files, query: &Query) -> Markup {
     };
     page(
         "Files",
-        false,
+        true,
         &files_head(view, query),
         &html! { (table(&tables::files(&view.entries), empty)) (more(view, query, "Next")) },
     )
 }
 
+pub(crate) fn invalid_search(view: &Files, query: &Query, message: &str) -> Markup {
+    page(
+        "Files",
+        false,
+        &files_head(view, query),
+        &html! { p.problem role="alert" { (message) } },
+    )
+}
+
 pub(crate) fn search(view: &Files, query: &Query) -> Markup {
+    let nothing = match (query.bytes("cursor").is_empty(), view.cursor.is_empty()) {
+        (true, true) => "No name matches.",
+        (false, true) => "No further name matches.",
+        (_, false) => "No match among these names.",
+    };
     let body = html! {
         p.note { (count(view.entries.len() as u64)) " found among " (count(view.scanned)) " names, without a request to a store." }
         @if view.unlisted > 0 {
@@ -170,7 +224,7 @@ pub(crate) fn search(view: &Files, query: &Query) -> Markup {
                 }
             }
         }
-        (table(&tables::files(&view.entries), if view.cursor.is_empty() { "No name matches." } else { "No name matches so far." }))
+        (table(&tables::files(&view.entries), nothing))
         (more(view, query, "Search further"))
     };
     page("Files", false, &files_head(view, query), &body)
@@ -180,7 +234,7 @@ pub(crate) fn explain(view: &Explained) -> Markup {
     let head = html! {
         h1 { (view.subject) }
         @if let Some((directory, _)) = view.id.rsplit_once('/') {
-            div.tools { a.button href={ "files?path=" (directory) } { "Directory" } (actions(&view.id)) }
+            div.tools { a.button href={ "files?path=" (directory) } { "Directory" } (actions(&view.id, &view.subject)) }
         }
     };
     let body = html! {
@@ -192,7 +246,7 @@ pub(crate) fn explain(view: &Explained) -> Markup {
             @for place in &view.places { dt { (place.name) } dd { (place.state) } }
         }
     };
-    page("Files", false, &head, &body)
+    page("Files", true, &head, &body)
 }
 
 pub(crate) fn workers(view: &Paged<WorkerRow>, query: &Query) -> Markup {
@@ -259,7 +313,7 @@ pub(crate) fn usage(view: &Usage, query: &Query) -> Markup {
         div.tiles {
             (tile("Spent", &dollars(total.spent_dollars), "on requests and egress"))
             (tile("Saved at most", &dollars(total.saved_at_most_dollars), "if each open reads a whole file"))
-            (tile("Opened", &size(traffic.bytes_opened), &format!("in {} opens", count(traffic.opens))))
+            (tile("Read", &size(traffic.bytes_read), &format!("in {} opens", count(traffic.opens))))
             (tile("From stores", &size(traffic.bytes_from_store), &format!("in {} requests", count(traffic.requests()))))
         }
         (chart.draw())
@@ -267,6 +321,7 @@ pub(crate) fn usage(view: &Usage, query: &Query) -> Markup {
         h2 { "By Dataset" }
         (table(&tables::usage("Dataset", &view.datasets.rows), NO_DATASETS))
         (pager(&view.datasets, query))
+        (limits(&view.limits))
         h2 { "Would a larger cache help?" }
         (table(&tables::predictions(&view.predictions), "No file was opened since the workers started."))
         h2 { "Cached and never read" }

@@ -128,11 +128,11 @@ pub(super) fn problems(problems: &[Finding]) -> Markup {
     }
 }
 
-/// The buttons for the path with this id.
-pub(super) fn actions(id: &str) -> Markup {
+/// The buttons for the path with this id, which people know by `name`.
+pub(super) fn actions(id: &str, name: &str) -> Markup {
     html! {
         button data-action={ "sync?path=" (id) } title="Compare names with the store now" { "Sync" }
-        button data-action={ "load?path=" (id) } data-confirm="Load all of this from the store into the cache?" { "Load" }
-        button data-action={ "free?path=" (id) } data-confirm="Drop all of this from the cache? The store keeps it." { "Free" }
+        button data-action={ "load?path=" (id) } data-confirm={ "Load all of " (name) " from the store into the cache?" } { "Load" }
+        button data-action={ "free?path=" (id) } data-confirm={ "Drop all of " (name) " from the cache? The store keeps it." } { "Free" }
     }
 }

@@ -24,6 +24,16 @@ pub fn percent(part: u64, whole: u64) -> String {
         .map_or_else(|| "–".to_owned(), |it| format!("{it} %"))
 }
 
+/// A [`percent`] of files of which more may exist.
+pub fn share_of_known(part: u64, whole: u64, is_partial: bool) -> String {
+    let about = if is_partial && part > 0 {
+        " of known"
+    } else {
+        ""
+    };
+    percent(part, whole) + about
+}
+
 /// Amounts below ten cents get two more digits.
 pub fn dollars(amount: f64) -> String {
     let (sign, digits) = (

@@ -4,7 +4,10 @@ pub mod format;
 
 use crate::{
     scope::Pod,
-    views::{DatasetRow, FileRow, JobRow, MasterRow, Prediction, Unread, UsageRow, WorkerRow},
+    views::{
+        DatasetRow, FileRow, JobRow, LimitRow, MasterRow, Prediction, TierRow, Unread, UsageRow,
+        WorkerRow,
+    },
 };
 use format::{ago, count, dollars, percent, size};
 
@@ -58,6 +61,14 @@ fn meter(part: u64, whole: u64) -> Cell {
     )
 }
 
+/// `is_partial`: not all files are known.
+fn cached(part: u64, whole: u64, is_partial: bool) -> Cell {
+    Cell {
+        text: format::share_of_known(part, whole, is_partial),
+        ..meter(part, whole)
+    }
+}
+
 fn table<T, const N: usize>(
     columns: [&'static str; N],
     rows: &[T],
@@ -79,7 +90,7 @@ pub(crate) fn datasets(rows: &[DatasetRow]) -> Table {
             "Files",
             "Byte hits",
             "Open hits",
-            "Opened",
+            "Read",
             "From store",
         ],
         rows,
@@ -95,12 +106,12 @@ pub(crate) fn datasets(rows: &[DatasetRow]) -> Table {
                         "problem"
                     },
                 ),
-                meter(row.unique_bytes, row.bytes),
+                cached(row.unique_bytes, row.bytes, !row.is_listed),
                 number(size(row.bytes) + more),
                 number(count(row.files) + more),
                 number(percent(row.traffic.bytes_hit(), row.traffic.bytes_read)),
                 number(percent(row.traffic.opens_whole, row.traffic.opens)),
-                number(size(row.traffic.bytes_opened)),
+                number(size(row.traffic.bytes_read)),
                 number(size(row.traffic.bytes_from_store)),
             ]
         },
@@ -114,23 +125,25 @@ pub(crate) fn files(rows: &[FileRow]) -> Table {
         } else {
             ("explain", "")
         };
-        let of_file = |text| {
-            number(if row.is_directory {
-                String::new()
-            } else {
-                text
-            })
+        let size = match (row.is_directory, row.cached_bytes, row.is_partial) {
+            (true, None, _) => String::new(),
+            (_, _, true) if row.size == 0 => "not listed".to_owned(),
+            (_, _, true) => size(row.size) + "+",
+            _ => size(row.size),
         };
         [
             cell(
                 Style::Link(format!("{page}?path={}", row.id)),
                 format!("{}{slash}", row.name),
             ),
-            of_file(size(row.size)),
-            of_file(ago(row.mtime_ns)),
+            number(size),
+            number(if row.is_directory {
+                String::new()
+            } else {
+                ago(row.mtime_ns)
+            }),
             row.cached_bytes
-                .filter(|_| !row.is_directory)
-                .map_or_default(|bytes| meter(bytes, row.size)),
+                .map_or_default(|bytes| cached(bytes, row.size, row.is_partial)),
         ]
     });
     table
@@ -156,7 +169,6 @@ pub(crate) fn workers(rows: &[WorkerRow]) -> Table {
     table(
         [
             "Worker",
-            "Node",
             "State",
             "Tiers",
             "Byte hits",
@@ -168,6 +180,13 @@ pub(crate) fn workers(rows: &[WorkerRow]) -> Table {
         rows,
         |row| {
             let tiers = || row.tiers.iter();
+            let taken = |it: &TierRow| {
+                if it.bound.is_empty() {
+                    it.used_bytes
+                } else {
+                    it.quota_bytes
+                }
+            };
             let notes = tiers().map(|it| {
                 format!(
                     "{} {}: {} of {} {}",
@@ -175,7 +194,11 @@ pub(crate) fn workers(rows: &[WorkerRow]) -> Table {
                     it.dir,
                     size(it.used_bytes),
                     size(it.quota_bytes),
-                    it.fault
+                    if it.fault.is_empty() {
+                        &it.bound
+                    } else {
+                        &it.fault
+                    }
                 )
             });
             let version = match row.version.as_str() {
@@ -184,18 +207,18 @@ pub(crate) fn workers(rows: &[WorkerRow]) -> Table {
             };
             [
                 Cell {
-                    notes: vec![row.cluster.clone(), version],
+                    notes: [&row.cluster, &row.address, &version]
+                        .into_iter()
+                        .filter(|it| **it != row.name)
+                        .cloned()
+                        .collect(),
                     ..text(&row.name)
-                },
-                Cell {
-                    notes: vec![row.address.clone()],
-                    ..text(&row.node)
                 },
                 cell(Style::State, &row.state),
                 Cell {
                     notes: notes.collect(),
                     ..meter(
-                        tiers().map(|it| it.used_bytes).sum(),
+                        tiers().map(taken).sum(),
                         tiers().map(|it| it.quota_bytes).sum(),
                     )
                 },
@@ -255,7 +278,7 @@ pub fn usage(first: &'static str, rows: &[UsageRow]) -> Table {
         [
             first,
             "Opens",
-            "Opened",
+            "Read",
             "From store",
             "Requests",
             "Cached GiB·h",
@@ -267,7 +290,7 @@ pub fn usage(first: &'static str, rows: &[UsageRow]) -> Table {
             [
                 text(&row.name),
                 number(count(row.traffic.opens)),
-                number(size(row.traffic.bytes_opened)),
+                number(size(row.traffic.bytes_read)),
                 number(size(row.traffic.bytes_from_store)),
                 number(count(row.traffic.requests())),
                 number(format!(
@@ -276,6 +299,28 @@ pub fn usage(first: &'static str, rows: &[UsageRow]) -> Table {
                 )),
                 number(dollars(row.spent_dollars)),
                 number(dollars(row.saved_at_most_dollars)),
+            ]
+        },
+    )
+}
+
+pub fn limits(rows: &[LimitRow]) -> Table {
+    table(
+        ["Namespace", "Cluster", "Limit", "Used", "Of", "Share"],
+        rows,
+        |row| {
+            let (figure, unit): (fn(u64) -> String, _) = match row.name.as_str() {
+                "cache" | "pinned" => (size, " on a worker"),
+                "requests" => (count, " a second"),
+                _ => (count, ""),
+            };
+            [
+                text(&row.namespace),
+                text(&row.cluster),
+                text(format!("{}{unit}", row.name)),
+                number(row.used.map_or_else(|| "fewer".to_owned(), figure)),
+                number(figure(row.limit)),
+                row.used.map_or_default(|used| meter(used, row.limit)),
             ]
         },
     )

@@ -12,6 +12,7 @@ mod failure;
 mod file_system;
 mod files;
 pub(crate) mod granted_names;
+mod hanging;
 mod leased_names;
 pub(crate) mod links;
 mod listings;

@@ -160,11 +160,11 @@ fn read_start(path: impl AsRef<Path>) -> Option<String> {
     Some(String::from_utf8_lossy(&start[..length]).into_owned())
 }
 
-/// A number in a file of `/proc`.
+/// The first number of a line in a file of `/proc`.
 pub(super) fn field(text: &str, name: &str, radix: u32) -> Option<u64> {
     let mut lines = text.lines();
     let value = lines.find_map(|line| line.strip_prefix(name))?;
-    u64::from_str_radix(value.trim(), radix).ok()
+    u64::from_str_radix(value.split_whitespace().next()?, radix).ok()
 }
 
 #[cfg(test)]

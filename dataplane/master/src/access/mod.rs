@@ -8,12 +8,14 @@ pub(crate) mod announced;
 pub(crate) mod changes;
 pub(crate) mod node;
 mod rate;
+pub(crate) mod shares;
 pub(crate) mod watch;
 
 use crate::raft::state_machine::Machine;
+use forebay_client::DraftRecord;
 use forebay_namespace::error::{Error, Result};
 use forebay_rpc::{Transport, caller};
-use forebay_service::audit::FileChanges;
+use forebay_service::audit::{Entry, FileChanges};
 use forebay_types::{Code, MountSpec, Principal, policy::GATEWAYS};
 use node::{Need, NodeAccess};
 use rate::RateLimiter;
@@ -120,6 +122,24 @@ impl Authorizer {
             Some(node) if mount.is_isolated() => node.check(Need::Traverse, mount.path.as_bytes()),
             _ => Ok(()),
         }
+    }
+
+    /// Begins the entry in the audit log of a file that a worker publishes, because its writer has gone.
+    pub(crate) fn audit_left_file(&self, node: Option<&str>, record: &DraftRecord) -> Entry {
+        let (Some(node), Some(mount)) = (node, self.machine.meta().mount(record.mount)) else {
+            return Entry::default();
+        };
+        let path = format!(
+            "{}/{}",
+            mount.spec.path.trim_end_matches('/'),
+            String::from_utf8_lossy(&record.key)
+        );
+        self.file_changes.begin(
+            &mount.spec.path,
+            format!("worker on node {node}"),
+            "write",
+            path,
+        )
     }
 
     /// Whether requests of a tenant were delayed recently.

@@ -14,9 +14,7 @@ use forebay_proto::{
     v1::{self, call::What},
 };
 use forebay_service::audit::Entry;
-use forebay_types::{
-    Code, Ino, Name, NodePolicy, Op, SessionId, SetAttr, Ticket, policy::tenant_of,
-};
+use forebay_types::{Code, Ino, Name, NodePolicy, Op, SessionId, SetAttr, Ticket};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -171,7 +169,7 @@ impl NodeAccess<'_> {
     }
 
     /// Begins the entry in the audit log of an operation that writes, renames or deletes a file.
-    pub(crate) fn audit(&self, op: &Op) -> Option<Entry> {
+    pub(crate) fn audit(&self, op: &Op, user: Option<u32>) -> Option<Entry> {
         let (action, parent, name, target) = match op {
             Op::Create { parent, name, .. }
             | Op::FormerPublish(parent, name, ..)
@@ -208,7 +206,12 @@ impl NodeAccess<'_> {
             .filter(|it| it.writable && it.covers(&path))
             .collect();
         let volumes: Vec<&str> = tickets.iter().map(|it| it.volume.as_str()).collect();
-        let who = format!("volume {} on node {}", volumes.join(" or "), self.name);
+        let user = user.map_or_default(|user| format!("user {user} of "));
+        let who = format!(
+            "{user}volume {} on node {}",
+            volumes.join(" or "),
+            self.name
+        );
         let innermost = tickets.iter().max_by_key(|it| it.path.len())?;
         Some(
             self.authorizer
@@ -233,7 +236,7 @@ impl NodeAccess<'_> {
 
     /// Fails if the tenant of a path has `slack` files beyond its limit.
     pub(crate) fn check_files(&self, path: &[u8], slack: u64) -> Result<()> {
-        match self.meta.file_limit(tenant_of(path), slack) {
+        match self.meta.file_limit(path, slack) {
             Some(reason) => Err(self.authorizer.refuse(Code::QuotaExceeded, reason)),
             None => Ok(()),
         }
@@ -290,7 +293,7 @@ impl NodeAccess<'_> {
     }
 
     fn turn(&self, path: &[u8]) -> Result<Duration> {
-        let tenant = tenant_of(path);
+        let tenant = self.policy.tenant_at(path);
         let Some(rate) = self.policy.access.limits.of(tenant).requests else {
             return Ok(Duration::ZERO);
         };

@@ -1,12 +1,16 @@
 //! The traffic of some mounts, with what only the workers know.
 
-use crate::leader::term::LeaderTerm;
+use crate::{
+    access::shares::claims_in,
+    leader::term::LeaderTerm,
+    workers::{roster::Roster, usage::Part},
+};
 use forebay_namespace::error::Result;
 use forebay_proto::v1::{
     ActivityRequest, ActivityResponse, InspectRequest, InspectResponse, Prediction,
     activity_response::{File, WorkerActivity},
 };
-use forebay_types::Ino;
+use forebay_types::{Ino, policy::is_within};
 use futures::future::join_all;
 use std::{
     cmp::Reverse,
@@ -24,16 +28,22 @@ pub(crate) async fn activity(
     request: ActivityRequest,
 ) -> Result<ActivityResponse> {
     let mounts = BTreeSet::from_iter(request.mounts);
-    let is_wanted = |mount: u32| mounts.contains(&mount);
+    let (meta, claims) = (term.namespace.meta(), claims_at(term, request.claims));
+    // A claim is a part of its mount, and must not count twice.
+    let is_wanted = |part: &Part| match part {
+        (mount, None) => mounts.contains(&mount.0),
+        (mount, Some(_)) => !mounts.contains(&mount.0) && claims.contains_key(part),
+    };
     let mut answer = ActivityResponse::default();
     {
         let books = term.ledger.books();
-        answer.mounts = books
-            .totals
-            .iter()
-            .map(|(mount, traffic)| (mount.0, *traffic))
-            .filter(|it| is_wanted(it.0))
-            .collect();
+        for (part, traffic) in &books.totals {
+            if let Some(path) = claims.get(part) {
+                answer.claims.insert(path.clone(), *traffic);
+            } else if is_wanted(part) {
+                answer.mounts.insert(part.0.0, *traffic);
+            }
+        }
         if request.with_history {
             answer.history = books.history(is_wanted);
         }
@@ -42,6 +52,7 @@ pub(crate) async fn activity(
         return Ok(answer);
     }
     let workers = term.workers().usage_by_worker(is_wanted, Instant::now());
+    let mut names = Roster::read(term.workers(), meta, Instant::now())?.names();
     let clients: Vec<_> = workers
         .iter()
         .map(|worker| term.fleet.insight(&worker.info))
@@ -61,22 +72,12 @@ pub(crate) async fn activity(
             facts,
             files,
             predictions,
-            bytes_opened_whole,
         } = inspected.unwrap_or_default();
-        let (id, node, traffic) = (
-            worker.info.id.0,
-            worker.node.unwrap_or_default(),
-            Some(worker.traffic),
-        );
         answer.workers.push(WorkerActivity {
-            id,
-            node,
-            traffic,
+            id: worker.info.id.0,
+            node: names.remove(&worker.info.id).unwrap_or_default(),
+            traffic: Some(worker.traffic),
             facts,
-            bytes_opened_whole: bytes_opened_whole
-                .into_iter()
-                .filter_map(|(mount, bytes)| is_wanted(mount).then_some(bytes))
-                .fold(0, u64::saturating_add),
         });
         for (ino, count) in files.into_iter().take(FILES) {
             let sum = opens.entry(ino).or_default();
@@ -100,14 +101,16 @@ pub(crate) async fn activity(
         }
     }
     answer.predictions = sums.into_values().collect();
-    let (mut opens, meta) = (Vec::from_iter(opens), term.namespace.meta());
+    let mut opens = Vec::from_iter(opens);
     opens.sort_by_key(|(_, count)| Reverse(*count));
     for (ino, opens) in opens {
         if answer.files.len() < FILES
-            && let Some(file) = meta
-                .file_ref(Ino(ino))?
-                .filter(|file| is_wanted(file.mount.0))
+            && let Some(file) = meta.file_ref(Ino(ino))?
             && let Some(path) = meta.path(Ino(ino))?
+            && (mounts.contains(&file.mount.0)
+                || claims
+                    .values()
+                    .any(|claim| is_within(&path, claim.as_bytes())))
         {
             answer.files.push(File {
                 path: path.into(),
@@ -117,4 +120,15 @@ pub(crate) async fn activity(
         }
     }
     Ok(answer)
+}
+
+/// The claims with these paths.
+fn claims_at(term: &LeaderTerm, paths: Vec<String>) -> BTreeMap<Part, String> {
+    let (paths, mut found) = (BTreeSet::from_iter(paths), BTreeMap::new());
+    for (id, mount) in term.mounts.rows() {
+        let claims = claims_in(term.namespace.meta(), &mount.spec).into_iter();
+        let wanted = claims.filter(|(_, path)| paths.contains(path));
+        found.extend(wanted.map(|(claim, path)| ((id, Some(claim)), path)));
+    }
+    found
 }

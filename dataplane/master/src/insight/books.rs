@@ -1,8 +1,8 @@
 //! The traffic of mounts in the leader's memory: in total, by minute, and by day until that is committed. Pure.
 
+use crate::workers::usage::Part;
 use forebay_meta::DailyUsage;
 use forebay_proto::v1::{Traffic, activity_response::Sample};
-use forebay_types::{MountId, MountSpec};
 use std::collections::{BTreeMap, VecDeque};
 
 const SECOND_NS: i64 = 1_000_000_000;
@@ -15,17 +15,18 @@ pub(super) fn day_of(time_ns: i64) -> u32 {
     (time_ns / (24 * HOUR_NS)) as u32
 }
 
-/// What a mount has, and what it has done since the last reading.
-pub(super) struct Reading<'a> {
-    pub(super) mount: MountId,
-    pub(super) spec: &'a MountSpec,
+/// What a mount or claim has, and what it has done since the last reading.
+pub(super) struct Reading {
+    pub(super) part: Part,
+    pub(super) path: String,
+    pub(super) uri: String,
     pub(super) traffic: Traffic,
     pub(super) cached_bytes: u64,
 }
 
 pub(super) struct Books {
     read_ns: i64,
-    pub(super) totals: BTreeMap<MountId, Traffic>,
+    pub(super) totals: BTreeMap<Part, Traffic>,
     minutes: VecDeque<Minute>,
     /// By day and path.
     open: BTreeMap<(u32, String), OpenDay>,
@@ -34,8 +35,8 @@ pub(super) struct Books {
 struct Minute {
     start_ns: i64,
     end_ns: i64,
-    /// Only mounts with traffic.
-    mounts: BTreeMap<MountId, Traffic>,
+    /// Only those with traffic.
+    parts: BTreeMap<Part, Traffic>,
 }
 
 #[derive(Default)]
@@ -55,7 +56,7 @@ impl Books {
         }
     }
 
-    /// Takes a reading of every mount.
+    /// Takes a reading of every mount, each followed by those of its claims.
     pub(super) fn add(&mut self, readings: &[Reading], now_ns: i64) {
         // The clock may jump, and a machine may sleep.
         let passed_ns = (now_ns - std::mem::replace(&mut self.read_ns, now_ns)).clamp(0, MINUTE_NS);
@@ -65,38 +66,39 @@ impl Books {
         let mut minute = current.unwrap_or(Minute {
             start_ns: now_ns - passed_ns,
             end_ns: 0,
-            mounts: BTreeMap::new(),
+            parts: BTreeMap::new(),
         });
         minute.end_ns = now_ns;
         let before = std::mem::take(&mut self.totals);
-        for &Reading {
-            mount,
-            spec,
-            traffic,
-            cached_bytes,
-        } in readings
-        {
-            self.totals.insert(
-                mount,
-                before
-                    .get(&mount)
-                    .copied()
-                    .into_iter()
-                    .chain([traffic])
-                    .sum(),
-            );
-            let is_active = traffic != Traffic::default();
-            if is_active {
-                *minute.mounts.entry(mount).or_default() += traffic;
+        for Reading { part, traffic, .. } in readings {
+            let total = self
+                .totals
+                .entry(part.clone())
+                .or_insert(before.get(part).copied().unwrap_or_default());
+            *total += *traffic;
+            if *traffic != Traffic::default() {
+                *minute.parts.entry(part.clone()).or_default() += *traffic;
             }
-            if is_active || cached_bytes > 0 {
-                let day = self
-                    .open
-                    .entry((day_of(now_ns), spec.path.clone()))
-                    .or_default();
-                day.uri.clone_from(&spec.uri);
-                day.traffic += traffic;
-                day.byte_hours += cached_bytes as f64 * passed_ns as f64 / HOUR_NS as f64;
+        }
+        for of_mount in readings.chunk_by(|a, b| a.part.0 == b.part.0) {
+            let (mount, claims) = (&of_mount[0], &of_mount[1..]);
+            // Days are added up by path, so that of a mount has only what is outside of its claims.
+            let (mut traffic, mut cached_bytes) = (mount.traffic, mount.cached_bytes);
+            for claim in claims {
+                traffic = traffic.since(&claim.traffic);
+                cached_bytes = cached_bytes.saturating_sub(claim.cached_bytes);
+            }
+            let claims = claims.iter().map(|it| (it, it.traffic, it.cached_bytes));
+            for (reading, traffic, cached_bytes) in claims.chain([(mount, traffic, cached_bytes)]) {
+                if traffic != Traffic::default() || cached_bytes > 0 {
+                    let day = self
+                        .open
+                        .entry((day_of(now_ns), reading.path.clone()))
+                        .or_default();
+                    day.uri.clone_from(&reading.uri);
+                    day.traffic += traffic;
+                    day.byte_hours += cached_bytes as f64 * passed_ns as f64 / HOUR_NS as f64;
+                }
             }
         }
         self.minutes.push_back(minute);
@@ -107,16 +109,16 @@ impl Books {
             .retain(|(day, _), _| day + DailyUsage::KEPT > day_of(now_ns));
     }
 
-    /// The last hour of some mounts together.
-    pub(super) fn history(&self, is_wanted: impl Fn(u32) -> bool) -> Vec<Sample> {
+    /// The last hour of some parts together.
+    pub(super) fn history(&self, is_wanted: impl Fn(&Part) -> bool) -> Vec<Sample> {
         let sample = |minute: &Minute| Sample {
             time_ns: minute.end_ns,
             seconds: ((minute.end_ns - minute.start_ns) / SECOND_NS).max(1) as u32,
             traffic: Some(
                 minute
-                    .mounts
+                    .parts
                     .iter()
-                    .filter(|(mount, _)| is_wanted(mount.0))
+                    .filter(|(part, _)| is_wanted(part))
                     .map(|(_, traffic)| *traffic)
                     .sum(),
             ),
@@ -136,7 +138,7 @@ impl Books {
         rows.collect()
     }
 
-    /// The same, to be committed.
+    /// Takes what is not committed.
     pub(super) fn close_days(&mut self) -> Vec<DailyUsage> {
         let rows = self.open_days();
         self.open.clear();
@@ -147,16 +149,10 @@ impl Books {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use forebay_types::MountId;
 
     #[test]
     fn two_hours_around_midnight_are_two_days_and_one_hour_of_history() {
-        let spec = MountSpec {
-            path: "/a".into(),
-            uri: "s3://b".into(),
-            options: BTreeMap::new(),
-            sync: forebay_types::SyncPolicy::Auto,
-            credentials: None,
-        };
         let traffic = Traffic {
             opens: 1,
             ..Traffic::default()
@@ -165,14 +161,15 @@ mod tests {
         let mut books = Books::new(start_ns);
         for tick in 1..=720 {
             let reading = Reading {
-                mount: MountId(1),
-                spec: &spec,
+                part: (MountId(1), None),
+                path: "/a".into(),
+                uri: "s3://b".into(),
                 traffic,
                 cached_bytes: 3600,
             };
             books.add(&[reading], start_ns + tick * 10 * SECOND_NS);
         }
-        let history = books.history(|mount| mount == 1);
+        let history = books.history(|part| part.0.0 == 1);
         assert_eq!(history.len(), 60);
         assert!(
             history
@@ -181,7 +178,7 @@ mod tests {
         );
         assert!(
             books
-                .history(|mount| mount == 2)
+                .history(|part| part.0.0 == 2)
                 .iter()
                 .all(|it| it.traffic.unwrap().opens == 0)
         );
@@ -191,7 +188,10 @@ mod tests {
             .map(|it| (it.day, it.counts[0], it.cached_byte_hours));
         assert_eq!(days.collect::<Vec<_>>(), [(0, 360, 3600), (1, 360, 3600)]);
         assert_eq!(
-            (books.open_days().len(), books.totals[&MountId(1)].opens),
+            (
+                books.open_days().len(),
+                books.totals[&(MountId(1), None)].opens
+            ),
             (0, 720)
         );
     }

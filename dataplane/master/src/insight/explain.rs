@@ -1,7 +1,11 @@
 //! Why a file is cached where it is, and what to do about it.
 
 use super::browse::cached;
-use crate::{jobs::location::homes, leader::term::LeaderTerm, workers::usage::WorkerUsage};
+use crate::{
+    jobs::location::homes,
+    leader::term::LeaderTerm,
+    workers::{roster::Roster, usage::WorkerUsage},
+};
 use forebay_namespace::{
     error::{Error, Result},
     paths::segments,
@@ -38,8 +42,9 @@ pub(crate) async fn explain(term: &LeaderTerm, path: &[u8]) -> Result<Explanatio
     sharing.retain(|(_, row)| is_within(row.spec.path.as_bytes(), settings.root.as_bytes()));
     let (homes, mut held) = (homes(&term.fleet, &file), cached(term, vec![file.id]).await);
     let mut places = Vec::new();
+    let mut names = Roster::read(term.workers(), meta, Instant::now())?.names();
     for worker in term.workers().usage_by_worker(
-        |mount| sharing.iter().any(|(id, _)| id.0 == mount),
+        |(mount, claim)| claim.is_none() && sharing.iter().any(|(id, _)| id == mount),
         Instant::now(),
     ) {
         let answer = held
@@ -53,9 +58,7 @@ pub(crate) async fn explain(term: &LeaderTerm, path: &[u8]) -> Result<Explanatio
         let (held, is_home) = (answer.unwrap_or_default(), homes.contains(&worker.info.id));
         if is_home || held.cached_bytes > 0 || obstacle.is_some() {
             places.push(Place {
-                worker: worker
-                    .node
-                    .unwrap_or_else(|| format!("{:016x}", worker.info.id.0)),
+                worker: names.remove(&worker.info.id).unwrap_or_default(),
                 is_home,
                 medium: held.medium,
                 cached_bytes: held.cached_bytes,

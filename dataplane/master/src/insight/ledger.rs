@@ -5,7 +5,10 @@ use super::{
     metrics::{Exporter, Figures},
     spending::Spending,
 };
-use crate::{jobs::context::JobContext, leader::leadership::Leadership, raft::proposer::now_ns};
+use crate::{
+    access::shares::claims_in, jobs::context::JobContext, leader::leadership::Leadership,
+    raft::proposer::now_ns,
+};
 use forebay_meta::{Command, DailyUsage};
 use forebay_namespace::{
     error::{Error, Result, blocking},
@@ -18,6 +21,7 @@ use forebay_proto::v1::{
 use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeSet,
+    iter::once,
     path::Path,
     sync::Arc,
     time::{Duration, Instant},
@@ -77,7 +81,7 @@ impl Ledger {
         let (mut traffic, usage) = (workers.take_traffic(), workers.usage(Instant::now()));
         self.mounts.requests.take(|mount, new| {
             self.spending.lock().add(mount, [new.list, new.stat]);
-            *traffic.entry(mount).or_default() += Traffic {
+            *traffic.entry((mount, None)).or_default() += Traffic {
                 bytes_from_store: new.bytes,
                 gets: new.read,
                 heads: new.stat,
@@ -86,14 +90,22 @@ impl Ledger {
                 ..Traffic::default()
             };
         });
-        let readings = rows.iter().map(|(mount, row)| Reading {
-            mount: *mount,
-            spec: &row.spec,
-            traffic: traffic.remove(mount).unwrap_or_default(),
-            cached_bytes: usage.get(mount).map_or(0, |usage| usage.cached),
-        });
+        let mut readings = Vec::new();
+        for (mount, row) in rows {
+            let claims = claims_in(self.context.namespace.meta(), &row.spec).into_iter();
+            let claims = claims.map(|(claim, path)| ((mount, Some(claim)), path));
+            for (part, path) in once(((mount, None), row.spec.path.clone())).chain(claims) {
+                readings.push(Reading {
+                    path,
+                    uri: row.spec.uri.clone(),
+                    traffic: traffic.remove(&part).unwrap_or_default(),
+                    cached_bytes: usage.get(&part).map_or(0, |usage| usage.cached),
+                    part,
+                });
+            }
+        }
         let mut books = self.books.lock();
-        books.add(&readings.collect::<Vec<_>>(), now_ns());
+        books.add(&readings, now_ns());
         books
     }
 
@@ -103,11 +115,11 @@ impl Ledger {
         let mounts = self.mounts.rows().into_iter().map(|(mount, row)| {
             let listed = meta.usage(mount).unwrap_or_default();
             let figures = Figures {
-                traffic: totals.get(&mount).copied().unwrap_or_default(),
+                traffic: totals.get(&(mount, None)).copied().unwrap_or_default(),
                 sizes: [
                     listed.files,
                     listed.bytes,
-                    usage.get(&mount).map_or(0, |usage| usage.cached),
+                    usage.get(&(mount, None)).map_or(0, |usage| usage.cached),
                 ],
             };
             (row.spec.path.clone(), figures)

@@ -1,15 +1,19 @@
 //! Frees files: drops their cached data on all workers.
 
-use crate::workers::fleet::{Client, FILES, Fleet};
+use crate::workers::{
+    fleet::{Client, FILES, Fleet},
+    roster::Roster,
+};
 use forebay_namespace::{
     error::{Error, Result},
     jobs::walk::{File, Filter, Found, Unlisted, walk},
     tree::{Namespace, Resolved},
 };
 use forebay_proto::v1;
-use forebay_types::{FileId, MountId, policy::is_within};
+use forebay_types::{FileId, MountId, WorkerId, policy::is_within};
 use futures::{FutureExt, future::join_all};
-use std::{future::Future, time::Instant};
+use parking_lot::Mutex;
+use std::{collections::BTreeSet, future::Future, time::Instant};
 use tokio::sync::mpsc;
 
 /// Calls `each` with the known files at and below `start` that match the filter, `size` at a time;
@@ -51,29 +55,47 @@ where
     Ok(futures::future::try_join(walking, working).await?.1)
 }
 
+/// Adds up the answers of workers.
+#[derive(Default)]
+struct Freed {
+    sum: v1::FreeResponse,
+    holders: BTreeSet<WorkerId>,
+}
+
+impl Freed {
+    fn add(&mut self, worker: WorkerId, answer: v1::FilesResponse) {
+        self.sum.copies = self.sum.copies.saturating_add(answer.files);
+        self.sum.bytes = self.sum.bytes.saturating_add(answer.bytes);
+        self.holders.extend((answer.files > 0).then_some(worker));
+    }
+}
+
 pub(crate) async fn free(
     namespace: &Namespace,
     fleet: &Fleet,
     start: Resolved,
 ) -> Result<v1::FreeResponse> {
-    let mut freed = v1::FreeResponse::default();
+    let down = Roster::read(fleet.workers(), namespace.meta(), Instant::now())?.missing();
+    let freed = Mutex::new(Freed::default());
     if let Some(mounts) = whole_mounts(namespace, &start)? {
-        free_mounts(fleet, &mounts, &mut freed).await?;
-        return Ok(freed);
+        free_mounts(fleet, &mounts, &freed).await?;
+    } else {
+        in_batches(FILES, namespace, start, Filter::default(), async |files| {
+            let files: Vec<FileId> = files.iter().map(|file| file.id).collect();
+            let call = async |mut client: Client, request| client.free(request).await;
+            for (worker, answer) in fleet.ask_all("free", &files, call).await? {
+                freed.lock().add(worker.id, answer);
+            }
+            Ok(())
+        })
+        .await?;
     }
-    let total = parking_lot::Mutex::new(&mut freed);
-    in_batches(FILES, namespace, start, Filter::default(), async |files| {
-        let files: Vec<FileId> = files.iter().map(|file| file.id).collect();
-        let call = async |mut client: Client, request| client.free(request).await;
-        for (_, answer) in fleet.ask_all("free", &files, call).await? {
-            let mut total = total.lock();
-            total.files = total.files.saturating_add(answer.files);
-            total.bytes = total.bytes.saturating_add(answer.bytes);
-        }
-        Ok(())
+    let Freed { sum, holders } = freed.into_inner();
+    Ok(v1::FreeResponse {
+        workers: holders.len() as u64,
+        skipped: down.into_iter().map(|worker| worker.name).collect(),
+        ..sum
     })
-    .await?;
-    Ok(freed)
 }
 
 /// The mounts at and below a directory, unless it is a part of another.
@@ -94,11 +116,7 @@ fn whole_mounts(namespace: &Namespace, start: &Resolved) -> Result<Option<Vec<Mo
         .then_some(below))
 }
 
-async fn free_mounts(
-    fleet: &Fleet,
-    mounts: &[MountId],
-    freed: &mut v1::FreeResponse,
-) -> Result<()> {
+async fn free_mounts(fleet: &Fleet, mounts: &[MountId], freed: &Mutex<Freed>) -> Result<()> {
     let (workers, mut result) = (fleet.workers().live(Instant::now()), Ok(()));
     for MountId(mount) in mounts.iter().copied() {
         let calls: Vec<_> = workers
@@ -112,11 +130,9 @@ async fn free_mounts(
                 })
             })
             .collect();
-        for answer in join_all(calls).await {
-            result = result.and(answer.map(|answer| {
-                freed.files = freed.files.saturating_add(answer.get_ref().files);
-                freed.bytes = freed.bytes.saturating_add(answer.get_ref().bytes);
-            }));
+        for (answer, worker) in join_all(calls).await.into_iter().zip(&workers) {
+            result =
+                result.and(answer.map(|answer| freed.lock().add(worker.id, answer.into_inner())));
         }
     }
     result

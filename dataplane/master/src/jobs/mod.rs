@@ -8,6 +8,7 @@ mod hand_over;
 pub(crate) mod load;
 pub(crate) mod location;
 mod marks;
+pub(crate) mod outdate;
 mod partial;
 pub(crate) mod pin;
 pub(crate) mod progress;

@@ -81,20 +81,6 @@ impl Leadership {
         &self.peers
     }
 
-    /// The nodes of the members that do not answer.
-    pub(crate) async fn unreachable_members(&self) -> Vec<u64> {
-        let members = self.raft.members();
-        let asked = members.iter().map(async |member| {
-            let level = self.peers.level_of(member.id).await;
-            level.is_none().then_some(member.id)
-        });
-        futures::future::join_all(asked)
-            .await
-            .into_iter()
-            .flatten()
-            .collect()
-    }
-
     /// Where a member of the quorum serves.
     pub(crate) fn address(&self, member: &Member) -> Option<Address> {
         let configured = self.configured.get(&node_id::master_of(member.id));

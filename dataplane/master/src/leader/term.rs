@@ -5,16 +5,17 @@
 //! leader in between has done: a listing of an under store that began earlier, for example.
 
 use crate::{
-    access::{announced::Announced, changes::for_workers},
-    chance, disk,
+    access::{announced::Announced, changes::for_workers, shares},
+    chance,
     insight::ledger::Ledger,
-    jobs::{context::JobContext, pin, replicate, warmup::Warmups},
+    jobs::{context::JobContext, outdate, pin, replicate, warmup::Warmups},
     locks::{Expiry, Renewals},
     metrics::Metrics,
     raft::{membership, proposer::Proposer, state_machine::Machine, transport::Peers},
     recovery::report,
+    report::{hanging::HangingCalls, masters::OtherMasters},
     upgrade::Upgrade,
-    workers::{fleet::Fleet, port::Port, registry::Workers, topology_log::MountRow},
+    workers::{fleet::Fleet, port::Port, registry::Workers, roster, topology_log::MountRow},
 };
 use forebay_meta::Command;
 use forebay_namespace::{
@@ -65,6 +66,8 @@ pub(crate) struct LeaderTerm {
     pub(crate) moves: Moves,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) renewals: Arc<Renewals>,
+    pub(crate) other_masters: Arc<OtherMasters>,
+    pub(crate) hanging_calls: HangingCalls,
 
     pub(crate) upgrade: Arc<Upgrade>,
     /// Is cancelled once all mounts of the configuration are mounted.
@@ -177,7 +180,14 @@ impl MasterContext {
         })?;
         workers.set_policy(for_workers(meta));
 
-        shutdown.spawn(disk::watch_others(proposer.clone(), self.peers.clone()));
+        let other_masters = Arc::new(OtherMasters::default());
+        shutdown.spawn(
+            other_masters
+                .clone()
+                .watch(proposer.clone(), self.peers.clone()),
+        );
+        let watched = mounts.clone();
+        shutdown.spawn(async move { watched.watch_health().await });
         shutdown.spawn(membership::promote(proposer.raft().clone()));
         shutdown.spawn(publish_topology(
             workers.clone(),
@@ -204,6 +214,9 @@ impl MasterContext {
         };
         shutdown.spawn(replicate::run(context.clone()));
         shutdown.spawn(pin::sweep(context.clone()));
+        shutdown.spawn(outdate::run(context.clone()));
+        shutdown.spawn(roster::keep(context.clone()));
+        shutdown.spawn(shares::keep_counting(context.clone()));
 
         let ledger = Arc::new(Ledger::new(context.clone(), mounts.clone()));
         shutdown.spawn(ledger.clone().run());
@@ -215,6 +228,8 @@ impl MasterContext {
 
             warmups: Warmups::new(context.clone())?,
             renewals,
+            other_masters,
+            hanging_calls: HangingCalls::default(),
             context,
             upgrade,
             configured,
@@ -246,17 +261,20 @@ impl LeaderTerm {
     }
 }
 
-/// Keeps the published topology and the metrics of workers and mounts up to date.
+/// Passes on what heartbeats have said: to the topology, the checks of stores, and the metrics.
 async fn publish_topology(workers: Arc<Workers>, mounts: Arc<Mounts>, metrics: Arc<Metrics>) {
     let mut counted = Instant::now();
     loop {
         publish(&workers, &mounts);
+        for mount in workers.take_failing() {
+            mounts.suspect(mount);
+        }
         metrics.workers_live.set(workers.count() as i64);
         let now = Instant::now();
         if now.saturating_duration_since(counted) >= OPENS_INTERVAL {
             let opens = workers.usage(now);
             let opens = mounts.rows().into_iter().filter_map(|(id, mount)| {
-                let (all, hits) = opens.get(&id)?.opens();
+                let (all, hits) = opens.get(&(id, None))?.opens();
                 Some((mount.spec.path.clone(), all, hits))
             });
             metrics.record_opens(opens);

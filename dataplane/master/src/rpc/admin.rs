@@ -2,44 +2,36 @@
 
 use super::{Answer, backup, load};
 use crate::{
-    access::{Authorizer, changes},
+    access::changes,
     backup::checkpoint::Checkpoints,
     insight::ledger::commit_before_leaving,
-    jobs::{drain, free::free, location::location, pin, scratch::lost_files},
+    jobs::{drain, free::free, location::location, pin},
     leader::{leadership::Leadership, term::LeaderTerm},
     metrics::Metrics,
     raft::{membership, node_id, proposer::Proposer},
-    recovery::report,
-    workers::{former_stores::using_former_secondary, settings::spreading},
+    report::Reporter,
 };
 use forebay_consensus::Member;
 use forebay_meta::WarmupSpec;
 use forebay_namespace::{
     error::{Error, Result},
-    jobs::{
-        copy,
-        dirty::{other_rows, require_clean},
-        freeze,
-        refresh::refresh,
-        volume,
-    },
-    mounts::Health,
+    jobs::{copy, dirty::require_clean, refresh::refresh, volume},
     ports::Levels as _,
     sync::Call,
 };
 use forebay_proto::{
-    convert::{mount_to_wire, refusal, requested_mount},
+    convert::requested_mount,
     v1::{self, admin_server::Admin},
 };
 use forebay_rpc::{Dialer, caller_name};
 use forebay_service::audit::Entry;
 use forebay_types::{Address, Code, Level};
 use futures::StreamExt;
-use std::{collections::BTreeSet, sync::Arc, time::Instant};
+use std::sync::Arc;
 use tonic::{Request, Response, Status, Streaming};
 
 pub(crate) struct AdminService {
-    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) reporter: Reporter,
     /// Held while the access policy is replaced.
     pub(crate) policy_turn: tokio::sync::Mutex<()>,
     pub(crate) dialer: Dialer,
@@ -61,18 +53,6 @@ impl AdminService {
         let term = self.settled_term().await?;
         let start = term.namespace.resolve(path).await?;
         pin::set(&term.namespace, &term.fleet, &self.proposer, start, pinned).await
-    }
-}
-
-fn rename_to_wire(rename: forebay_meta::BackgroundRename) -> v1::BackgroundRename {
-    v1::BackgroundRename {
-        from: rename.from,
-        to: rename.to,
-        since_ns: rename.since_ns,
-        copied: rename.copied,
-        deleted: rename.deleted,
-        is_copied: rename.is_switched,
-        error: rename.failure.unwrap_or_default(),
     }
 }
 
@@ -185,70 +165,7 @@ impl Admin for AdminService {
         _request: Request<v1::ReportRequest>,
     ) -> std::result::Result<Response<v1::ReportResponse>, Status> {
         self.metrics.call("Report");
-        let term = self.leadership.confirmed_term().await?;
-        let meta = term.namespace.meta();
-        let inodes = meta.inode_count().map_err(Error::from)?;
-        let problems = meta.problem_count();
-        let (now, rows) = (Instant::now(), term.mounts.rows());
-        let mut reported = term.workers().usage(now);
-        let mut at_file_limit: BTreeSet<_> = rows.iter().map(|(_, m)| m.spec.tenant()).collect();
-        at_file_limit.retain(|tenant| meta.file_limit(tenant, 0).is_some());
-        let renames = meta.renames();
-        let using_former = using_former_secondary(&term, now)?;
-        let spreading = spreading(&term, now);
-        let lost = lost_files(&term.context, now).await?;
-        let conflicts = term.stores.through.outbox.conflicts.unresolved()?;
-        let usage = rows.iter().map(|(id, mount)| {
-            let renames = renames.iter().filter(|(_, rename)| rename.mount == *id);
-            let listed = meta.usage(*id).unwrap_or_default();
-            let usage = reported
-                .remove(id)
-                .unwrap_or_default()
-                .with_metadata(*id, listed);
-            let [lists_per_day, heads_per_day] = term.ledger.spending.lock().per_day(*id);
-            let unsent = usage.dirty.clone().into_iter().chain(other_rows(meta, *id));
-            v1::MountUsage {
-                dirty: v1::DirtyFiles::total(unsent),
-                lists_per_day,
-                heads_per_day,
-                stale_since_ns: term.namespace.sync().stale_since_ns(*id).unwrap_or(0),
-                renames: renames
-                    .map(|(_, rename)| rename_to_wire(rename.clone()))
-                    .collect(),
-                events: term.events.status(*id),
-                frozen: freeze::status(&term.stores, *id, &mount.spec),
-                moving: term.moves.status(*id),
-                uses_former_secondary: using_former.contains(id),
-                lost_files: lost.get(id).copied().unwrap_or(0),
-                conflict_copies: conflicts.iter().filter(|(mount, _)| mount == id).count() as u64,
-                is_spreading: spreading.contains(id),
-                at_file_limit: at_file_limit.contains(mount.spec.tenant()),
-                at_request_limit: self.authorizer.is_throttled(mount.spec.tenant()),
-                ..usage
-            }
-        });
-        let usage = usage.collect();
-        let mounts = rows.iter().map(|(id, m)| mount_to_wire(*id, &m.spec));
-        Ok(Response::new(v1::ReportResponse {
-            cluster: term.cluster.clone(),
-            mounts: mounts.collect(),
-            workers: term.workers().report(now),
-            inodes,
-            journal_index: self.proposer.raft().status().applied,
-            problems,
-            usage,
-            has_gateway_access: term.announced.has_gateway_access(),
-            has_volume_pods: term.announced.has_pods(),
-            zones_revision: term.workers().zones_revision(),
-            level: meta.level().0,
-            loss: report::unreleased(meta)?.unwrap_or_default(),
-            awaits_policy: meta.awaits_policy(),
-            disk_warning: self
-                .proposer
-                .disk()
-                .warning(node_id::master_of(self.leadership.node()), meta)
-                .unwrap_or_default(),
-        }))
+        Ok(Response::new(self.reporter.report().await?))
     }
 
     async fn quorum(
@@ -403,23 +320,6 @@ impl Admin for AdminService {
         let term = self.leadership.confirmed_term().await?;
         term.events.post(&mount, &body)?;
         Ok(Response::new(v1::ChangedResponse {}))
-    }
-
-    async fn probe_mount(
-        &self,
-        request: Request<v1::ProbeMountRequest>,
-    ) -> std::result::Result<Response<v1::ProbeMountResponse>, Status> {
-        self.metrics.call("ProbeMount");
-        let request = request.into_inner();
-        let max_age = std::time::Duration::from_secs(request.max_age_seconds.into());
-        let term = self.leadership.term().await?;
-        let checked = term.mounts.check_health(&request.path, max_age).await?;
-        Ok(Response::new(v1::ProbeMountResponse {
-            is_empty: matches!(checked, Ok(Health::Empty)),
-            refusal: checked
-                .err()
-                .map(|error| refusal(&Error::from(error).into())),
-        }))
     }
 
     async fn set_access_policy(

@@ -161,12 +161,14 @@ impl Calls {
                 seen: operation.seen,
                 seen_source: operation.seen_source,
             };
-            let with_directory = operation.with_directory;
+            let (with_directory, user) = (operation.with_directory, operation.user);
             match operation_from_wire(operation) {
                 Ok((request, op)) => {
                     self.metrics.call(op.kind());
                     let node = self.authorizer.restrict(self.node.as_deref());
-                    let entry = node.and_then(|node| node.audit(&op)).unwrap_or_default();
+                    let entry = node
+                        .and_then(|node| node.audit(&op, user))
+                        .unwrap_or_default();
                     let extras = Extras {
                         dir: directory_of(&op).filter(|_| with_directory),
                         has_file: matches!(op, Op::Publish { .. }),

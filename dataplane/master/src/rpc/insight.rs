@@ -122,12 +122,7 @@ impl Insight for InsightService {
     ) -> Result<Response<v1::ActivityResponse>, Status> {
         self.metrics.call("Activity");
         let term = self.leadership.confirmed_term().await?;
-        let with_masters = request.get_ref().with_masters;
-        let mut answer = activity(&term, request.into_inner()).await?;
-        if with_masters {
-            answer.unreachable_masters = self.leadership.unreachable_members().await;
-        }
-        Ok(Response::new(answer))
+        Ok(Response::new(activity(&term, request.into_inner()).await?))
     }
 
     async fn daily_usage(

@@ -301,6 +301,22 @@ impl Metadata for MetadataService {
         Ok(Response::new(answer))
     }
 
+    async fn report_hanging(
+        &self,
+        request: Request<v1::HangingCall>,
+    ) -> Result<Response<v1::ReportHangingResponse>, Status> {
+        self.metrics.call("ReportHanging");
+        let node = node_of(&request);
+        let mut call = request.into_inner();
+        let term = self.leadership.term().await?;
+        self.admit(node.clone(), Ino(call.ino)).await?;
+        let path = term.namespace.meta().last_path(Ino(call.ino));
+        call.path = path.map_err(Error::from)?.unwrap_or_default().into();
+        call.node = node.unwrap_or(call.node);
+        term.hanging_calls.report(call, std::time::Instant::now());
+        Ok(Response::new(v1::ReportHangingResponse {}))
+    }
+
     async fn report_stale(
         &self,
         request: Request<v1::FileRef>,

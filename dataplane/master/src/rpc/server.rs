@@ -35,30 +35,30 @@ pub(crate) fn serve(
 ) {
     let leadership = admin.leadership.clone();
     let write_back = WriteBackService {
-        authorizer: admin.authorizer.clone(),
+        authorizer: admin.reporter.authorizer.clone(),
         leadership: leadership.clone(),
         proposer: admin.proposer.clone(),
         metrics: admin.metrics.clone(),
     };
     let scratch = ScratchService {
-        authorizer: admin.authorizer.clone(),
+        authorizer: admin.reporter.authorizer.clone(),
         leadership: leadership.clone(),
         proposer: admin.proposer.clone(),
         metrics: admin.metrics.clone(),
     };
     let locks = LockService {
-        authorizer: admin.authorizer.clone(),
+        authorizer: admin.reporter.authorizer.clone(),
         leadership: leadership.clone(),
         proposer: admin.proposer.clone(),
         metrics: admin.metrics.clone(),
     };
     let keys = KeyService {
-        authorizer: admin.authorizer.clone(),
+        authorizer: admin.reporter.authorizer.clone(),
         leadership: leadership.clone(),
         metrics: admin.metrics.clone(),
     };
     let locations = LocationService {
-        authorizer: admin.authorizer.clone(),
+        authorizer: admin.reporter.authorizer.clone(),
         leadership: leadership.clone(),
         metrics: admin.metrics.clone(),
     };

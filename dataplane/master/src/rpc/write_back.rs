@@ -54,15 +54,19 @@ impl WriteBackService {
         let record = record.ok_or_else(invalid)?;
         let details = record.details();
         let ((parent, name), meta) = (record.place.ok_or_else(invalid)?, term.namespace.meta());
-        // Its directory was removed, or lost in a restore.
-        let parent = if meta.path(parent)?.is_none() {
-            term.stores
-                .through
-                .directory_of(record.mount, &record.key)
-                .await?
-                .ok_or_else(invalid)?
-        } else {
+        let exists = meta.path(parent)?.is_some();
+        let prefix = meta.dir_state(parent)?.map(|state| state.prefix);
+        let has_key =
+            prefix.is_some_and(|prefix| record.key == [&prefix, name.as_bytes()].concat());
+        // Its directory may have been renamed during the upload, removed, or lost in a restore.
+        let parent = if exists && has_key {
             parent
+        } else {
+            let of_key = term.stores.through.directory_of(record.mount, &record.key);
+            of_key
+                .await?
+                .or(exists.then_some(parent))
+                .ok_or_else(invalid)?
         };
         let mount = meta.dir_state(parent)?.and_then(|state| state.mount);
         let is_shared = |row: Mount| row.spec.is_writable() && !row.spec.is_isolated();
@@ -165,8 +169,10 @@ impl WriteBack for WriteBackService {
         let holder = content.worker;
         let term = admit(leadership, authorizer, node.clone(), holder, &asked.cluster).await?;
         let record = self.admit_record(&term, node.as_deref(), asked.file)?;
-        let entered = held::enter(&term, record, content.fingerprint(asked.size));
-        Ok(Response::new(entered.await?.into()))
+        let entry = authorizer.audit_left_file(node.as_deref(), &record);
+        let entered = held::enter(&term, record, content.fingerprint(asked.size)).await;
+        entry.close(&entered);
+        Ok(Response::new(entered?.into()))
     }
 
     async fn locate(
@@ -222,10 +228,15 @@ impl WriteBack for WriteBackService {
     ) -> std::result::Result<Response<v1::PublishDirtyResponse>, Status> {
         self.metrics.call("Publish");
         let term = self.leadership.confirmed_term().await?;
-        self.authorizer
-            .admit_worker(worker_of(&request).as_deref())?;
-        self.publish_record(&term, DraftRecord::read(request.into_inner()))
-            .await?;
+        let node = worker_of(&request);
+        self.authorizer.admit_worker(node.as_deref())?;
+        let record = DraftRecord::read(request.into_inner());
+        let entry = record
+            .as_ref()
+            .map_or_default(|it| self.authorizer.audit_left_file(node.as_deref(), it));
+        let published = self.publish_record(&term, record).await;
+        entry.close(&published);
+        published?;
         Ok(Response::new(v1::PublishDirtyResponse {}))
     }
 }

@@ -4,11 +4,12 @@
 use super::{
     heartbeat_interval,
     topology_log::{MountRow, TopologyLog, to_wire},
-    usage::{ReportedUsage, WorkerUsage, add_growth},
+    usage::{Growth, Part, ReportedUsage, WorkerUsage, parts},
     zones::{Zones, check_name},
 };
 use crate::upgrade::survey::{Process, Role};
 use forebay_client::{Topology, WorkerInfo};
+use forebay_meta::KnownWorker;
 use forebay_namespace::error::{Error, Result};
 use forebay_proto::v1;
 use forebay_types::{Address, Code, Level, MountId, WorkerId};
@@ -21,7 +22,7 @@ use std::{
 use tokio::time::sleep_until;
 
 /// A worker is forgotten after this time without a heartbeat.
-const FORGOTTEN_AFTER: Duration = Duration::from_hours(1);
+pub(super) const FORGOTTEN_AFTER: Duration = Duration::from_hours(1);
 
 /// How long a silent worker is assumed to go on using its stores.
 const MAYBE_RUNNING: Duration = Duration::from_mins(1);
@@ -42,14 +43,14 @@ pub(crate) struct Workers {
     settling: Mutex<Settling>,
     /// Locked after `known`.
     zones: RwLock<Zones>,
-    /// What heartbeats have added to the counters of mounts, until it is taken.
-    traffic: Mutex<BTreeMap<MountId, v1::Traffic>>,
+    growth: Mutex<Growth>,
 }
 
 struct Known {
     info: WorkerInfo,
     /// Its node, if a certificate names it.
     node: Option<String>,
+    host_name: String,
     /// The highest feature level that it knows.
     level: Level,
     tiers: Vec<v1::Tier>,
@@ -92,7 +93,7 @@ impl Workers {
                 log: TopologyLog::new(term),
                 at: None,
             }),
-            traffic: Mutex::default(),
+            growth: Mutex::default(),
             zones: RwLock::default(),
             settling: Mutex::new(Settling {
                 begun: now,
@@ -114,7 +115,7 @@ impl Workers {
         let worker = request
             .worker
             .ok_or_else(|| invalid("the request names no worker".to_owned()))?;
-        if worker.address.len() > ADDRESS_MAX {
+        if worker.address.len().max(request.host_name.len()) > ADDRESS_MAX {
             return Err(invalid(format!(
                 "an address has at most {ADDRESS_MAX} bytes"
             )));
@@ -150,11 +151,17 @@ impl Workers {
         }
         let interval = self.interval(now);
         known.retain(|_, other| node.is_none() || other.node != node);
+        let has_failed = request.mounts.iter().filter(|it| it.failed_reads > 0);
+        self.growth
+            .lock()
+            .failing
+            .extend(has_failed.map(|it| MountId(it.mount)));
         known.insert(
             info.id,
             Known {
                 info,
                 node,
+                host_name: request.host_name,
                 level: Level(request.level),
                 tiers: request.tiers,
                 counters: request.counters.unwrap_or_default(),
@@ -188,7 +195,7 @@ impl Workers {
             worker.counters = counters;
         }
         if !beat.mounts.is_empty() {
-            add_growth(&mut self.traffic.lock(), &worker.mounts, &beat.mounts);
+            self.growth.lock().add(&worker.mounts, &beat.mounts);
             worker.mounts = beat.mounts;
         }
         worker.seen = now;
@@ -392,27 +399,29 @@ impl Workers {
     }
 
     /// The traffic that workers have reported since the last call.
-    pub(crate) fn take_traffic(&self) -> BTreeMap<MountId, v1::Traffic> {
-        std::mem::take(&mut self.traffic.lock())
+    pub(crate) fn take_traffic(&self) -> BTreeMap<Part, v1::Traffic> {
+        std::mem::take(&mut self.growth.lock().traffic)
     }
 
-    /// What each live worker has reported for some mounts together.
+    /// The mounts whose stores have failed a read of a worker since the last call.
+    pub(crate) fn take_failing(&self) -> BTreeSet<MountId> {
+        std::mem::take(&mut self.growth.lock().failing)
+    }
+
+    /// What each live worker has reported for some parts together, which must not overlap.
     pub(crate) fn usage_by_worker(
         &self,
-        is_wanted: impl Fn(u32) -> bool,
+        is_wanted: impl Fn(&Part) -> bool,
         now: Instant,
     ) -> Vec<WorkerUsage> {
         let known = self.known.lock();
         let usage = known.values().filter(|w| w.is_live(now)).map(|worker| {
             let mounts = || {
-                worker
-                    .mounts
-                    .iter()
-                    .filter(|counters| is_wanted(counters.mount))
+                let all = worker.mounts.iter().flat_map(parts);
+                all.filter_map(|(part, counters)| is_wanted(&part).then_some(counters))
             };
             WorkerUsage {
                 info: worker.info.clone(),
-                node: worker.node.clone(),
                 tiers: worker.tiers.clone(),
                 traffic: mounts().filter_map(|counters| counters.traffic).sum(),
                 cached_bytes: mounts()
@@ -424,13 +433,12 @@ impl Workers {
         usage.collect()
     }
 
-    /// What the live workers have reported for each mount.
-    pub(crate) fn usage(&self, now: Instant) -> BTreeMap<MountId, ReportedUsage> {
-        let mut usage = BTreeMap::<MountId, ReportedUsage>::new();
+    /// What the live workers have reported for each mount and claim.
+    pub(crate) fn usage(&self, now: Instant) -> BTreeMap<Part, ReportedUsage> {
+        let mut usage = BTreeMap::<Part, ReportedUsage>::new();
         for worker in self.known.lock().values().filter(|w| w.is_live(now)) {
-            for counters in &worker.mounts {
-                let reported = usage.entry(MountId(counters.mount)).or_default();
-                reported.add(worker.info.id, counters);
+            for (part, counters) in worker.mounts.iter().flat_map(parts) {
+                usage.entry(part).or_default().add(worker.info.id, counters);
             }
         }
         usage
@@ -497,7 +505,7 @@ impl Workers {
         }
     }
 
-    /// All known workers, also dead ones, in the order of ids.
+    /// All known workers, also dead ones, in the order of ids. The [roster](super::roster) has their names.
     pub(crate) fn report(&self, now: Instant) -> Vec<v1::report_response::WorkerReport> {
         let known = self.known.lock();
         let report = |w: &Known| v1::report_response::WorkerReport {
@@ -505,8 +513,29 @@ impl Workers {
             tiers: w.tiers.clone(),
             counters: Some(w.counters),
             heartbeat_age_ms: now.saturating_duration_since(w.seen).as_millis() as u64,
+            name: String::new(),
+            is_dead: !w.is_live(now),
         };
         known.values().map(report).collect()
+    }
+
+    /// All known workers, each with whether it is live.
+    pub(super) fn registered(&self, now: Instant) -> BTreeMap<WorkerId, (KnownWorker, bool)> {
+        let row = |w: &Known| KnownWorker {
+            address: w.info.address.to_string(),
+            node: w.node.clone(),
+            host_name: w.host_name.clone(),
+        };
+        let known = self.known.lock();
+        known
+            .iter()
+            .map(|(id, w)| (*id, (row(w), w.is_live(now))))
+            .collect()
+    }
+
+    /// How long this master has been leading.
+    pub(super) fn age(&self, now: Instant) -> Duration {
+        now.saturating_duration_since(self.settling.lock().begun)
     }
 }
 

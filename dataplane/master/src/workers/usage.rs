@@ -3,10 +3,11 @@
 use forebay_client::WorkerInfo;
 use forebay_meta::Usage;
 use forebay_proto::v1;
-use forebay_types::{MountId, WorkerId};
+use forebay_types::{MountId, WorkerId, claims::Claim};
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
+    iter::once,
 };
 
 /// The workers that are listed: those that cache most of the mount.
@@ -15,38 +16,67 @@ const HOLDERS: usize = 10;
 /// The report of one worker for some mounts.
 pub(crate) struct WorkerUsage {
     pub(crate) info: WorkerInfo,
-    pub(crate) node: Option<String>,
     pub(crate) tiers: Vec<v1::Tier>,
     pub(crate) traffic: v1::Traffic,
     pub(crate) cached_bytes: u64,
     pub(crate) at_cache_limit: bool,
 }
 
-/// Adds the traffic between two reports of a worker, which are ordered by mount.
-pub(super) fn add_growth(
-    sums: &mut BTreeMap<MountId, v1::Traffic>,
-    before: &[v1::MountCounters],
-    now: &[v1::MountCounters],
-) {
-    for counters in now {
-        let at = before.binary_search_by_key(&counters.mount, |old| old.mount);
-        let old = at
-            .ok()
-            .and_then(|at| before[at].traffic)
-            .unwrap_or_default();
-        if let Some(new) = counters.traffic.filter(|new| *new != old) {
-            *sums.entry(MountId(counters.mount)).or_default() += new.since(&old);
+/// A whole mount, or one of its claims.
+pub(crate) type Part = (MountId, Option<Claim>);
+
+/// The counters of a mount, and those of each claim in it.
+pub(super) fn parts(
+    counters: &v1::MountCounters,
+) -> impl Iterator<Item = (Part, &v1::MountCounters)> {
+    let mount = MountId(counters.mount);
+    let claims = counters.claims.iter();
+    let claims =
+        claims.map(move |(claim, of_claim)| ((mount, Some(claim.as_str().into())), of_claim));
+    once(((mount, None), counters)).chain(claims)
+}
+
+/// What heartbeats have added to the counters of mounts, until it is taken.
+#[derive(Default)]
+pub(super) struct Growth {
+    pub(super) traffic: BTreeMap<Part, v1::Traffic>,
+    /// The mounts whose stores have failed a read.
+    pub(super) failing: BTreeSet<MountId>,
+}
+
+impl Growth {
+    /// Adds what has happened between two reports of a worker, which are ordered by mount.
+    pub(super) fn add(&mut self, before: &[v1::MountCounters], now: &[v1::MountCounters]) {
+        for counters in now {
+            let at = before.binary_search_by_key(&counters.mount, |old| old.mount);
+            let old = at.ok().map(|at| &before[at]);
+            if counters.failed_reads > old.map_or(0, |old| old.failed_reads) {
+                self.failing.insert(MountId(counters.mount));
+            }
+            for (part, new) in parts(counters) {
+                let old = match &part.1 {
+                    Some(claim) => old.and_then(|old| old.claims.get(&**claim)),
+                    None => old,
+                };
+                let old = old.and_then(|old| old.traffic).unwrap_or_default();
+                if let Some(new) = new.traffic.filter(|new| *new != old) {
+                    *self.traffic.entry(part).or_default() += new.since(&old);
+                }
+            }
         }
     }
 }
 
-/// The reports of the live workers for a mount, added up.
+/// The reports of the live workers for a [`Part`], added up.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReportedUsage {
     pub(crate) cached: u64,
     home: u64,
-    /// The most cached bytes of a worker.
+    /// The most bytes of current files that a worker has.
     most: u64,
+    /// The most that its tenant has cached and pinned on a worker.
+    pub(crate) tenant_cached: u64,
+    pub(crate) tenant_pinned: u64,
     opens: u64,
     opens_whole: u64,
     bytes_read: u64,
@@ -73,7 +103,13 @@ impl ReportedUsage {
         self.at_cache_limit |= counters.at_cache_limit;
         self.at_pin_limit |= counters.at_pin_limit;
         self.dirty.extend_from_slice(&counters.dirty);
-        self.most = self.most.max(counters.cached_bytes);
+        self.most = self.most.max(
+            counters
+                .cached_bytes
+                .saturating_sub(counters.outdated_bytes),
+        );
+        self.tenant_cached = self.tenant_cached.max(counters.tenant_cached_bytes);
+        self.tenant_pinned = self.tenant_pinned.max(counters.tenant_pinned_bytes);
         if counters.cached_bytes > 0 {
             self.holders
                 .insert((Reverse(counters.cached_bytes), worker));
@@ -90,8 +126,8 @@ impl ReportedUsage {
 
     /// Completes the reports with what the metadata knows.
     pub(crate) fn with_metadata(self, mount: MountId, usage: Usage) -> v1::MountUsage {
-        // A worker never has a byte twice, and no two workers are the first home of a byte. Tiers may also hold
-        // replaced content, so the sum can exceed the current size.
+        // A worker never has a byte twice, and no two workers are the first home of a byte. Workers learn of
+        // replaced files a moment later, so the sum can exceed the current size.
         let unique = self.home.max(self.most);
         let holder = |(Reverse(cached_bytes), worker): (Reverse<u64>, WorkerId)| v1::Holder {
             worker: worker.0,

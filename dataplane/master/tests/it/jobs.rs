@@ -253,7 +253,7 @@ async fn pins_reach_cached_files_and_those_loaded_later() {
         .await
         .unwrap()
         .into_inner();
-    assert_eq!((freed.files, freed.bytes), (101, 1010));
+    assert_eq!((freed.copies, freed.bytes), (101, 1010));
     assert!(worker.script.lock().unwrap().freed.contains(&late));
     cluster.stop().await;
 }

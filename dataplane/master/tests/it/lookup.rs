@@ -14,7 +14,6 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
-use tonic::Status;
 
 fn store(keys: &[&str]) -> MemStore {
     let store = MemStore::new();
@@ -564,31 +563,37 @@ async fn directories_are_read_in_parts() {
 async fn it_is_known_whether_a_store_still_answers() {
     let store = store(&["a"]);
     let cluster = cluster("never", &store).await;
-    let probe_within = async |path: &str, max_age_seconds| {
-        let path = path.to_owned();
-        let request = v1::ProbeMountRequest {
-            path,
-            max_age_seconds,
-        };
-        let answer = cluster.admin().probe_mount(request).await?;
-        let refusal = answer.into_inner().refusal;
-        Ok::<_, Status>(refusal.map(|r| Code::from_number(r.code as u8)))
+    let has_fault = async |code: Option<Code>| {
+        let report = cluster.admin().report(v1::ReportRequest {}).await.unwrap();
+        let fault = report.get_ref().usage[0].store_fault.as_ref();
+        fault.map(|it| Code::from_number(it.code as u8)) == code
     };
-    let probe = async |path: &str| probe_within(path, 0).await;
-    assert_eq!(probe("/").await.unwrap(), None);
-    assert_eq!(code_of(&probe("/other").await.unwrap_err()), Code::NotFound);
-    store.fail(Operation::Probe, Code::Unavailable, 1);
-    assert_eq!(probe("/").await.unwrap(), None, "what may pass has time to");
     store.fail(Operation::Probe, Code::PermissionDenied, 1);
-    assert_eq!(
-        probe_within("/", 600).await.unwrap(),
-        None,
-        "not asked again so soon"
-    );
-    assert_eq!(probe("/").await.unwrap(), Some(Code::PermissionDenied));
+    // A worker tells of a failed read.
+    let failed = v1::MountCounters {
+        mount: 1,
+        failed_reads: 1,
+        ..v1::MountCounters::default()
+    };
+    let worker = v1::Worker {
+        id: 1,
+        address: "127.0.0.1:1".to_owned(),
+        ..v1::Worker::default()
+    };
+    let request = v1::RegisterRequest {
+        worker: Some(worker),
+        mounts: vec![failed],
+        level: forebay_types::Level::HIGHEST.0,
+        ..v1::RegisterRequest::default()
+    };
+    cluster.registry().register(request).await.unwrap();
+    eventually("the refusal shows", || {
+        has_fault(Some(Code::PermissionDenied))
+    })
+    .await;
     store.stall(Operation::Probe);
-    assert_eq!(probe_within("/", 600).await.unwrap(), Some(Code::Timeout));
+    eventually("the silence shows", || has_fault(Some(Code::Timeout))).await;
     store.resume();
-    assert_eq!(probe("/").await.unwrap(), None);
+    eventually("the store has recovered", || has_fault(None)).await;
     cluster.stop().await;
 }

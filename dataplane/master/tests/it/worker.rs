@@ -232,6 +232,13 @@ impl WorkerData for Worker {
         }))
     }
 
+    async fn outdate(
+        &self,
+        _: Request<v1::FilesRequest>,
+    ) -> Result<Response<v1::FilesResponse>, Status> {
+        Ok(Response::new(v1::FilesResponse::default()))
+    }
+
     async fn pin(
         &self,
         request: Request<v1::FilesRequest>,

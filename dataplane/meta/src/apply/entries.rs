@@ -42,7 +42,7 @@ pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Re
     let names: Vec<&Name> = entries.iter().map(|entry| &entry.name).collect();
     let edges = edge::find(txn.kv, dir, &names)?;
     if edges.iter().any(Option::is_none) {
-        policy::admit_files(txn, owner.mount)?;
+        policy::admit_files(txn, &owner)?;
     }
     let rows = rows_to_compare(txn, &entries, &edges)?;
 

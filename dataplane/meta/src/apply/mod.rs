@@ -8,7 +8,7 @@ use crate::{
     command::{Command, Entry, Proposal},
     error::{Error, Result},
     outcome::{Outcome, Reply},
-    table::{daily, format, schema},
+    table::{daily, format, roster, schema},
 };
 use forebay_types::{Code, Level};
 
@@ -184,6 +184,11 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
             changes,
             signing_key,
         } => Ok(policy::update(txn, changes, *signing_key)),
+        Command::CountShares(changes) => Ok(policy::count_shares(txn, changes)),
+        Command::ChangeRoster(changes) => {
+            roster::change(&mut txn.batch, changes);
+            Ok(Reply::Done)
+        }
         Command::ForgetContents { contents } => Ok(scratch::forget(txn, contents)),
         Command::BeginRename {
             from,

@@ -4,11 +4,12 @@ use super::txn::{Fault, Txn, refused};
 use crate::{
     outcome::Reply,
     table::{
-        policy::{StoredPolicy, limit_reached},
+        inode::Owner,
+        policy::{Share, StoredPolicy, limit_reached},
         schema,
     },
 };
-use forebay_types::{AccessPolicy, Code, MountId, NodePolicy, SigningKey};
+use forebay_types::{AccessPolicy, Code, NodePolicy, SigningKey};
 use std::sync::Arc;
 
 pub(crate) fn update(txn: &mut Txn, changes: &AccessPolicy, signing_key: SigningKey) -> Reply {
@@ -18,6 +19,7 @@ pub(crate) fn update(txn: &mut Txn, changes: &AccessPolicy, signing_key: Signing
         Arc::new(StoredPolicy {
             access: AccessPolicy::default(),
             signing_key,
+            shares: Arc::default(),
         })
     };
     let stored = Arc::make_mut(txn.state.policy.get_or_insert_with(first));
@@ -37,6 +39,24 @@ pub(crate) fn update(txn: &mut Txn, changes: &AccessPolicy, signing_key: Signing
     Reply::Done
 }
 
+pub(crate) fn count_shares(txn: &mut Txn, changes: &[(String, Option<Share>)]) -> Reply {
+    let Some(policy) = &mut txn.state.policy else {
+        return Reply::Done;
+    };
+    let shares = Arc::make_mut(&mut Arc::make_mut(policy).shares);
+    for (path, share) in changes {
+        if let Some(share) = share {
+            txn.batch
+                .put(schema::share(path), schema::encode(&(path, share)));
+            shares.insert(path.clone(), share.clone());
+        } else {
+            txn.batch.delete(schema::share(path));
+            shares.remove(path);
+        }
+    }
+    Reply::Done
+}
+
 /// Refuses another mount of a tenant that has reached its limit.
 pub(crate) fn admit_mount(txn: &Txn, tenant: &str) -> Result<(), Fault> {
     if let Some(policy) = &txn.state.policy
@@ -49,12 +69,15 @@ pub(crate) fn admit_mount(txn: &Txn, tenant: &str) -> Result<(), Fault> {
 }
 
 /// Refuses new names from an under store if the tenant had reached its limit before this command.
-pub(crate) fn admit_files(txn: &Txn, mount: MountId) -> Result<(), Fault> {
+pub(crate) fn admit_files(txn: &Txn, directory: &Owner) -> Result<(), Fault> {
     let mounts = &txn.state.mounts;
-    if let (Some(policy), Some(row)) = (&txn.state.policy, mounts.get(mount))
-        && let Some(reason) = policy.file_limit(row.spec.tenant(), 0, mounts, txn.usages)
-    {
-        return refused(Code::QuotaExceeded, reason);
+    let (Some(policy), Some(row)) = (&txn.state.policy, mounts.get(directory.mount)) else {
+        return Ok(());
+    };
+    let prefix = directory.prefix.as_deref().unwrap_or_default();
+    let path = [row.spec.path.as_bytes(), b"/", prefix].concat();
+    match policy.file_limit(policy.tenant_at(&path), 0, mounts, txn.usages) {
+        Some(reason) => refused(Code::QuotaExceeded, reason),
+        None => Ok(()),
     }
-    Ok(())
 }

@@ -17,6 +17,7 @@ pub(crate) mod policy;
 pub(crate) mod problem;
 pub(crate) mod relocation;
 pub(crate) mod rename;
+pub(crate) mod roster;
 pub(crate) mod schema;
 pub(crate) mod session;
 pub(crate) mod stamp;

@@ -41,6 +41,8 @@ const POSITION: u8 = 0x2a;
 const FREEZE: u8 = 0x2b;
 const FILE_LIST: u8 = 0x2c;
 const OUTBOX: u8 = 0x2d;
+const SHARE: u8 = 0x2e;
+const WORKER: u8 = 0x2f;
 
 /// Bytes of a tag and a 64-bit number.
 const TAGGED: usize = 9;
@@ -160,6 +162,22 @@ pub(crate) fn node_policy(node: &str) -> Vec<u8> {
 
 pub(crate) fn node_policies() -> Range<Vec<u8>> {
     table(NODE_POLICY)
+}
+
+pub(crate) fn share(path: &str) -> Vec<u8> {
+    [&[SHARE], path.as_bytes()].concat()
+}
+
+pub(crate) fn shares() -> Range<Vec<u8>> {
+    table(SHARE)
+}
+
+pub(crate) fn worker(id: WorkerId) -> Vec<u8> {
+    tagged(WORKER, id.0, 0)
+}
+
+pub(crate) fn workers() -> Range<Vec<u8>> {
+    table(WORKER)
 }
 
 pub(crate) fn warmup(name: &str) -> Vec<u8> {

@@ -1,12 +1,21 @@
-//! Reads for the console.
+//! Reads for the console, and for the figures that the leader reports.
 
 use crate::{
     error::Result,
     meta::Meta,
-    table::{daily::DailyUsage, edge, inode, schema},
+    table::{
+        daily::DailyUsage,
+        edge, inode,
+        roster::{self, KnownWorker},
+        schema,
+        usage::{Usage, part_of},
+    },
 };
-use forebay_types::{Attr, FileKind, Ino, Name};
-use std::ops::ControlFlow;
+use forebay_types::{Attr, FileId, FileKind, Ino, Name, WorkerId};
+use std::{
+    collections::BTreeMap,
+    ops::{ControlFlow, Range},
+};
 
 /// Most names of a stretch, and most wanted ones.
 const NAMES: usize = 8_192;
@@ -80,11 +89,80 @@ impl Meta {
         Ok(scanned)
     }
 
+    /// Adds up what is known below a directory, and passes each entry to `visit`. Returns `None` if that breaks.
+    pub fn sum_below(
+        &self,
+        dir: Ino,
+        mut visit: impl FnMut(&Attr) -> ControlFlow<()>,
+    ) -> Result<Option<Usage>> {
+        let own = self.row(self.inner(dir))?.and_then(|row| part_of(&row));
+        let mut sum = own.map_or_default(|(_, usage)| usage);
+        let mut stack = vec![(dir, None)];
+        while let Some((dir, after)) = stack.pop() {
+            let entries = self.read_rows((dir, after.as_ref()), NAMES, |ino, row| {
+                (row.attr(ino), part_of(row))
+            })?;
+            stack.extend(
+                entries
+                    .get(NAMES - 1)
+                    .map(|(last, _)| (dir, Some(last.clone()))),
+            );
+            for (_, (attr, part)) in entries {
+                sum += part.map_or_default(|(_, usage)| usage);
+                if visit(&attr).is_break() {
+                    return Ok(None);
+                }
+                stack.extend((attr.kind == FileKind::Directory).then_some((attr.ino, None)));
+            }
+        }
+        Ok(Some(sum))
+    }
+
+    /// Passes each file to `visit` that was replaced or removed at these times, unless its mount is gone.
+    pub fn visit_orphans(&self, times_ns: Range<i64>, mut visit: impl FnMut(FileId)) -> Result<()> {
+        let range = schema::orphans(times_ns.start, times_ns.end);
+        for key in self.kv.scan(range.start.as_slice()..range.end.as_slice()) {
+            let (_, ino) = schema::orphan_of(&key?.0)?;
+            let Some(row) = self.row(ino)? else {
+                continue;
+            };
+            let Some(directory) = row.as_directory() else {
+                visit(id_of(&row.attr(ino)));
+                continue;
+            };
+            if directory
+                .owner
+                .as_ref()
+                .is_some_and(|it| self.mount(it.mount).is_some())
+            {
+                self.sum_below(ino, |attr| {
+                    if attr.kind != FileKind::Directory {
+                        visit(id_of(attr));
+                    }
+                    ControlFlow::Continue(())
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The workers that should run.
+    pub fn roster(&self) -> Result<BTreeMap<WorkerId, KnownWorker>> {
+        roster::load(&*self.kv)
+    }
+
     /// The usage on a day of the mounts whose paths start with `prefix`.
     pub fn daily_usage(&self, day: u32, prefix: &[u8]) -> Result<Vec<DailyUsage>> {
         let range = schema::daily_below(day, prefix);
         let rows = self.kv.scan(range.start.as_slice()..range.end.as_slice());
         rows.map(|row| schema::decode(&row?.1, "daily usage"))
             .collect()
+    }
+}
+
+fn id_of(attr: &Attr) -> FileId {
+    FileId {
+        ino: attr.ino,
+        version: attr.version,
     }
 }

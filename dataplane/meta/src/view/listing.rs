@@ -93,7 +93,7 @@ impl Meta {
         Ok(())
     }
 
-    fn read_rows<T: Clone>(
+    pub(super) fn read_rows<T: Clone>(
         &self,
         (dir, after): (Ino, Option<&Name>),
         limit: usize,

@@ -425,11 +425,18 @@ impl Meta {
         self.policy.read().clone()
     }
 
-    /// The reason why a tenant gets no more files, if it has `slack` more than its limit.
-    pub fn file_limit(&self, tenant: &str, slack: u64) -> Option<String> {
+    /// The reason why the tenant of a path gets no more files, if it has `slack` more than its limit.
+    pub fn file_limit(&self, path: &[u8], slack: u64) -> Option<String> {
+        let policy = self.policy()?;
         let mounts = self.mounts.read().clone();
-        self.policy()?
-            .file_limit(tenant, slack, &mounts, &self.usages)
+        policy.file_limit(policy.tenant_at(path), slack, &mounts, &self.usages)
+    }
+
+    /// The files and directories that count against a tenant.
+    pub fn files_of(&self, tenant: &str) -> u64 {
+        let mounts = self.mounts.read().clone();
+        self.policy()
+            .map_or(0, |policy| policy.files_of(tenant, &mounts, &self.usages))
     }
 
     /// The client that opened a session; `None` if the session is unknown.

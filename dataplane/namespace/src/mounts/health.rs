@@ -1,19 +1,25 @@
 //! Checks whether the store of a mount answers, and whether a read-only one has anything to read.
+//!
+//! A check costs money. So a store is only asked after a request to it has failed, and then until it passes. With an operator, each is
+//! also asked once a minute, so that the condition of an idle Dataset is true.
 
-use super::{Mounts, nothing_at, opening::timed_out};
+use super::{Mounts, opening::timed_out};
 use crate::error::{Error, Result};
 use forebay_types::{Code, MountId, MountSpec};
 use forebay_ufs::{Depth, UnderStore, is_marker};
-use futures::{TryStreamExt as _, future::ready};
-use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use futures::{StreamExt as _, TryStreamExt as _, future::ready, stream::FuturesUnordered};
+use std::{collections::BTreeSet, time::Duration};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout, timeout_at};
 
 /// Timeout of a health check …
 pub(super) const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
 /// … and the pause between its attempts after transient errors.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a store counts as empty without being asked.
-const EMPTY_INTERVAL: Duration = Duration::from_secs(10);
+/// How often checks start, and how many at most.
+const TICK: Duration = Duration::from_millis(500);
+const PER_TICK: usize = 10;
+/// Checks that run at the same time.
+const AT_ONCE: usize = 128;
 
 /// What a store that answers has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +27,31 @@ pub enum Health {
     Usable,
     /// It has no object, and its mount is read-only. The URI may be mistyped.
     Empty,
+}
+
+/// What is known of a store.
+#[derive(Clone, Default)]
+pub(super) struct Checked {
+    /// The last check, and when it has ended.
+    last: Option<(Instant, Result<Health>)>,
+    /// A request has failed since it began.
+    is_suspect: bool,
+}
+
+impl Checked {
+    /// `is_routine`: stores are also checked without a cause.
+    fn is_due(&self, is_routine: bool) -> bool {
+        let Some((at, found)) = &self.last else {
+            return is_routine || self.is_suspect;
+        };
+        let seconds = match found {
+            Ok(Health::Empty) if !self.is_suspect => 10,
+            Ok(Health::Usable) if !self.is_suspect && is_routine => 60,
+            Ok(Health::Usable) if !self.is_suspect => return false,
+            _ => 3,
+        };
+        at.elapsed().as_secs() >= seconds
+    }
 }
 
 /// `false` also if the store does not say.
@@ -48,51 +79,109 @@ async fn await_answer(store: &dyn UnderStore) -> forebay_ufs::Result<()> {
 }
 
 impl Mounts {
-    /// Makes the next health check of a mount ask its store.
-    pub(crate) fn doubt(&self, mount: MountId) {
-        self.healthy.lock().remove(&mount);
+    /// Has the store of a mount checked soon, because a request to it has failed.
+    pub fn suspect(&self, mount: MountId) {
+        if self.meta.mount(mount).is_some() {
+            self.checked.lock().entry(mount).or_default().is_suspect = true;
+        }
     }
 
-    /// Checks the under store of the mount at a path, unless it is frozen or passed within `max_age`. The inner result is that of
-    /// the store.
-    pub async fn check_health(
-        &self,
-        path: &str,
-        max_age: Duration,
-    ) -> Result<forebay_ufs::Result<Health>> {
-        let (mount, row) = self.at(path).ok_or_else(|| nothing_at(path))?;
+    /// To be called when a mount gets another store.
+    pub(super) fn forget_health(&self, mount: MountId) {
+        self.checked.lock().remove(&mount);
+    }
+
+    /// What the last check of its store has found. A frozen mount is judged by its list.
+    pub fn health(&self, mount: MountId, spec: &MountSpec) -> Result<Health> {
+        let checked = self.checked.lock().get(&mount).cloned().unwrap_or_default();
+        let found = checked
+            .last
+            .map_or(Ok(Health::Usable), |(_, found)| found)?;
         let known = self.meta.usage(mount).unwrap_or_default();
-        if row.spec.frozen().is_some() {
-            let is_empty = known.files + known.unlisted == 0;
-            return Ok(Ok(if is_empty {
-                Health::Empty
-            } else {
-                Health::Usable
-            }));
+        Ok(match (known.files, known.unlisted) {
+            (0, 0) if spec.frozen().is_some() => Health::Empty,
+            (0, _) => found,
+            _ => Health::Usable,
+        })
+    }
+
+    /// Checks the stores when that is due. Never ends.
+    pub async fn watch_health(&self) {
+        let (mut checks, mut running) = (FuturesUnordered::new(), BTreeSet::new());
+        let mut ticks = interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                _ = ticks.tick() => {
+                    let room = PER_TICK.min(AT_ONCE - running.len());
+                    for mount in self.due_checks(&running).into_iter().take(room) {
+                        running.insert(mount);
+                        checks.push(self.check(mount));
+                    }
+                }
+                Some(mount) = checks.next() => drop(running.remove(&mount)),
+            }
         }
-        let store = self.store(mount)?;
-        let last = self.healthy.lock().get(&mount).copied();
-        if let Some((at, health)) = last
-            && at.elapsed() < max_age
-            && (health == Health::Usable || at.elapsed() < EMPTY_INTERVAL)
-        {
-            return Ok(Ok(health));
+    }
+
+    /// Those after failures first, then the oldest.
+    fn due_checks(&self, running: &BTreeSet<MountId>) -> Vec<MountId> {
+        let has_operator = self.meta.policy().is_some();
+        let (mounts, checked) = (self.meta.mounts(), self.checked.lock());
+        let mut due = Vec::new();
+        for (id, mount) in mounts {
+            let known = checked.get(&id).cloned().unwrap_or_default();
+            let is_routine = has_operator && mount.spec.frozen().is_none();
+            if !mount.spec.is_scratch() && !running.contains(&id) && known.is_due(is_routine) {
+                due.push((!known.is_suspect, known.last.map(|(at, _)| at), id));
+            }
         }
-        self.doubt(mount);
-        if let Err(error) = await_answer(&*store).await {
-            return Ok(Err(error));
+        due.sort();
+        due.into_iter().map(|(.., id)| id).collect()
+    }
+
+    /// Returns the mount.
+    async fn check(&self, mount: MountId) -> MountId {
+        // First, because opening a store forgets its health.
+        let store = self.store(mount);
+        let was_usable = {
+            let mut checked = self.checked.lock();
+            let known = checked.entry(mount).or_default();
+            known.is_suspect = false;
+            matches!(known.last, Some((_, Ok(Health::Usable))))
+        };
+        let found = match async { self.ask_store(mount, &*store?, was_usable).await }.await {
+            // It answers, and asks to slow down.
+            Err(error) if error.code == Code::Busy => Ok(Health::Usable),
+            found => found,
+        };
+        // Otherwise the mount has another store by now, or is gone.
+        if let Some(known) = self.checked.lock().get_mut(&mount) {
+            known.last = Some((Instant::now(), found));
         }
+        mount
+    }
+
+    async fn ask_store(
+        &self,
+        mount: MountId,
+        store: &dyn UnderStore,
+        was_usable: bool,
+    ) -> Result<Health> {
+        await_answer(store).await?;
+        let known = self.meta.usage(mount).unwrap_or_default();
+        let is_writable = self
+            .meta
+            .mount(mount)
+            .is_some_and(|it| it.spec.is_writable());
         // A listing costs ten times as much as the check.
-        let had_objects = known.unlisted > 0 && last.is_some_and(|(_, it)| it == Health::Usable);
-        let is_usable =
-            row.spec.is_writable() || known.files > 0 || had_objects || !is_empty(&*store).await;
-        let health = if is_usable {
+        let had_objects = known.unlisted > 0 && was_usable;
+        let is_usable = is_writable || known.files > 0 || had_objects || !is_empty(store).await;
+        Ok(if is_usable {
             Health::Usable
         } else {
             Health::Empty
-        };
-        self.healthy.lock().insert(mount, (Instant::now(), health));
-        Ok(Ok(health))
+        })
     }
 
     /// Refuses to replace the store of a read-only mount by one without objects, which would empty the volumes of its readers.

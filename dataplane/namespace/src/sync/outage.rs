@@ -48,7 +48,7 @@ impl Sync {
     /// Records that the under store of a mount is unreachable. Until a probe succeeds, only strict calls wait for it, and not
     /// even those while it `is_silent`.
     pub(super) fn begin_outage(&self, mount: MountId, error: &Error, is_silent: bool) {
-        self.context.mounts.doubt(mount);
+        self.context.mounts.suspect(mount);
         let now_ns = self.context.journal.now_ns();
         let is_new = self.outages.begin(mount, error, now_ns);
         if is_silent {

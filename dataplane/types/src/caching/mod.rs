@@ -7,7 +7,7 @@ mod tests;
 pub use rule::{MAX_GLOB, MAX_GLOBS, MAX_RULES, Prefetch, Priority, Rule, Rules};
 
 use crate::{
-    ByteSize, Media, MountSpec,
+    ByteSize, Claims, Media, MountSpec,
     mount_option::{
         CACHE_MAX_REPLICAS, CACHE_MEDIA, CACHE_MIN_REPLICAS, CACHE_QUOTA, CACHE_ROOT, CACHE_RULES,
     },
@@ -34,6 +34,7 @@ pub struct CacheSettings {
     pub media: Media,
     /// Every worker gets the files from the under store.
     pub is_isolated: bool,
+    pub claims: Claims,
     /// The path of the mount below `root`: empty, or ending in `/`.
     prefix: String,
     rules: Rules,
@@ -73,6 +74,7 @@ impl Default for CacheSettings {
             max_replicas: None,
             media: Media::ALL,
             is_isolated: false,
+            claims: Claims::default(),
             prefix: String::new(),
             rules: Rules::default(),
         }
@@ -96,6 +98,7 @@ impl CacheSettings {
             max_replicas: replicas(mount, CACHE_MAX_REPLICAS)?,
             media: media(mount)?,
             is_isolated: mount.is_isolated(),
+            claims: Claims::of(&mount.quotas()),
             rules: option(mount, CACHE_RULES)?.unwrap_or_default(),
             prefix: if below.is_empty() {
                 String::new()

@@ -37,6 +37,8 @@ pub(crate) struct Draft {
     pub(super) state: Guarded,
     /// No other lock is taken while this one is held.
     pub(super) users: parking_lot::Mutex<Users>,
+    /// The user who has last opened it for writing, if this process knows that.
+    pub(crate) author: parking_lot::Mutex<Option<u32>>,
 }
 
 pub(super) struct State {
@@ -287,6 +289,7 @@ impl Draft {
             suspected_moves: AtomicU32::new(0),
             reporting: Mutex::default(),
             users: parking_lot::Mutex::default(),
+            author: parking_lot::Mutex::default(),
             state: Guarded::new(context.names.clone(), id, state),
         }
     }

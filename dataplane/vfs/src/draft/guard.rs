@@ -7,7 +7,8 @@ use super::{
     file::{Draft, State},
     name_index::{Indexed, Locked, NameIndex},
 };
-use std::{future::ready, ops::Deref, sync::Arc};
+use forebay_concurrency::waiting_for;
+use std::{future::ready, ops::Deref, pin::pin, sync::Arc};
 use tokio::sync::MutexGuard;
 
 /// The state of a draft, which only [`Changing::edit`] can change.
@@ -111,8 +112,9 @@ impl<'a> Changing<'a> {
     }
 
     pub(crate) async fn turn(self) -> Turn<'a> {
+        let turn = pin!(self.0.turn.lock());
         Turn {
-            _alone: self.0.turn.lock().await,
+            _alone: waiting_for("another call on the same file", turn).await,
             changing: self,
         }
     }

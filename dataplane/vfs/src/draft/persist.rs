@@ -15,6 +15,7 @@ use bytes::Bytes;
 use forebay_client::{
     DraftRecord, Result, StreamEvent, Upload, commit::is_erased, session::Author,
 };
+use forebay_concurrency::waiting_for;
 use forebay_types::{Code, Fingerprint, Ino, Op, SetAttr, object::Receipt};
 use std::{fs::File, sync::Arc};
 
@@ -85,6 +86,7 @@ impl Draft {
         let has_only_grown =
             record.is_live && !record.conflict && self.state.lock().progress.has_only_grown();
         let extends = if has_only_grown { record.attr.ino.0 } else { 0 };
+        let user = *self.author.lock();
         let published = self
             .context
             .apply(
@@ -94,6 +96,7 @@ impl Draft {
                     since,
                     extends,
                     base,
+                    user,
                     ..Author::default()
                 },
                 &|| Ok(()),
@@ -189,7 +192,9 @@ impl Changing<'_> {
             let persist = draft.in_turn(|turn| async move { turn.persist_whole(is_left).await });
             persist.await
         });
-        persisted.await.map_err(|_| stopping())?
+        waiting_for("the file to be saved", persisted)
+            .await
+            .map_err(|_| stopping())?
     }
 
     /// Gives a published content to the cache, so that readers find it there. Further changes go to a copy.

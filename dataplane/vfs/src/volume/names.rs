@@ -1,6 +1,7 @@
 //! Looks up, lists, creates and removes names.
 
 use super::{attributes::Target, shared::Volume};
+use crate::user::user;
 use crate::{
     draft::{Answerer, Changing, Draft, DraftId, Durability, Place, Turn, in_turns, now_ns},
     namespace::{Leased, Listing},
@@ -232,6 +233,7 @@ impl Volume {
                     holder: self.holder.id,
                     seen,
                     seen_source,
+                    user: user(),
                     ..Author::default()
                 },
                 // A lock can expire while the operation waits.

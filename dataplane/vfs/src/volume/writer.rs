@@ -5,7 +5,9 @@ use super::{
     whole::{Whole, in_order},
 };
 use crate::draft::{Changing, Draft, Durability, Role};
+use crate::user::user;
 use forebay_client::{Error, Result};
+use forebay_concurrency::waiting_for;
 use forebay_proto::v1::{KeyEntry, Seen};
 use forebay_types::Code;
 use rustix::fs::FallocateFlags;
@@ -44,6 +46,9 @@ async fn passing_on(draft: Changing<'_>, change: impl Future<Output = Result<()>
 impl Writer {
     /// For a draft that counts it already.
     pub(super) fn local(volume: &Volume, draft: Arc<Draft>) -> Writer {
+        if let Some(user) = user() {
+            *draft.author.lock() = Some(user);
+        }
         Writer::new(volume, Sink::Local(draft))
     }
 
@@ -227,7 +232,7 @@ impl Writer {
         // It continues when the caller gives up.
         let closed =
             tokio::spawn(async move { draft.change(|it| volume.close(it, is_finished)).await });
-        let closed = closed.await;
+        let closed = waiting_for("the file to be saved", closed).await;
         closed.map_err(|_| Error::new(Code::Unavailable, "this process is stopping"))?
     }
 

@@ -1,10 +1,10 @@
-//! What this worker has done since it started: by mount for its heartbeats, and by file on request.
+//! What this worker has done since it started: by share for its heartbeats, and by file on request.
 
 mod hot;
 mod sample;
 
 use forebay_cache::{
-    PolicyKind,
+    PolicyKind, Share,
     policy::{Entry, Request, Role},
 };
 use forebay_proto::v1::{InspectResponse, Traffic};
@@ -40,11 +40,22 @@ pub(crate) struct Activity {
 #[derive(Default)]
 struct State {
     mounts: BTreeMap<MountId, Traffic>,
-    bytes_opened_whole: BTreeMap<u32, u64>,
+    /// The parts of that which belong to claims.
+    claims: BTreeMap<Share, Traffic>,
     /// The number of requested loads that are running for each file.
     loads: HashMap<FileId, usize>,
     hot: HotFiles,
     sample: Option<Sample>,
+}
+
+impl State {
+    /// `of_claim`: what only the claim gets, because the meter counts it for the mount.
+    fn add(&mut self, share: Share, traffic: Traffic, of_claim: Traffic) {
+        *self.mounts.entry(share.mount).or_default() += traffic;
+        if share.claim.is_some() {
+            *self.claims.entry(share).or_default() += [traffic, of_claim].into_iter().sum();
+        }
+    }
 }
 
 /// While it exists, what the under store sends of a file is no miss.
@@ -78,18 +89,23 @@ impl Activity {
     }
 
     /// `is_home` is called only for the few files of the sample.
-    pub(crate) fn used(&self, file: &FileRef, by: Use, is_home: impl FnOnce() -> bool) {
+    pub(crate) fn used(
+        &self,
+        file: &FileRef,
+        share: Share,
+        by: Use,
+        is_home: impl FnOnce() -> bool,
+    ) {
         let state = &mut *self.state.lock();
         if let Use::Open { is_whole } = by {
-            let traffic = state.mounts.entry(file.mount).or_default();
-            traffic.opens += 1;
-            traffic.opens_whole += u64::from(is_whole);
-            traffic.bytes_opened = traffic.bytes_opened.saturating_add(file.size());
-            if is_whole {
-                let bytes = state.bytes_opened_whole.entry(file.mount.0).or_default();
-                *bytes = bytes.saturating_add(file.size());
-                traffic.bytes_read = traffic.bytes_read.saturating_add(file.size());
-            }
+            let traffic = Traffic {
+                opens: 1,
+                opens_whole: is_whole.into(),
+                bytes_opened: file.size(),
+                bytes_read: if is_whole { file.size() } else { 0 },
+                ..Traffic::default()
+            };
+            state.add(share, traffic, Traffic::default());
             state.hot.count(file.id.ino);
         }
         if let Some(sample) = state
@@ -108,19 +124,8 @@ impl Activity {
         }
     }
 
-    pub(crate) fn received_from_peer(&self, mount: MountId, bytes: u64) {
-        self.state
-            .lock()
-            .mounts
-            .entry(mount)
-            .or_default()
-            .bytes_from_peers += bytes;
-    }
-
-    pub(crate) fn read(&self, mount: MountId, bytes: u64) {
-        let mut state = self.state.lock();
-        let traffic = state.mounts.entry(mount).or_default();
-        traffic.bytes_read = traffic.bytes_read.saturating_add(bytes);
+    pub(crate) fn count(&self, share: Share, traffic: Traffic) {
+        self.state.lock().add(share, traffic, Traffic::default());
     }
 
     pub(crate) fn start_load(&self, file: FileId) -> RunningLoad<'_> {
@@ -132,13 +137,29 @@ impl Activity {
     }
 
     /// Counts bytes from the under store. Returns whether they are a miss.
-    pub(crate) fn received_from_store(&self, file: &FileRef, bytes: u64) -> bool {
+    pub(crate) fn received_from_store(&self, file: FileId, share: Share, bytes: u64) -> bool {
         let mut state = self.state.lock();
-        let is_miss = !state.loads.contains_key(&file.id);
-        if is_miss {
-            state.mounts.entry(file.mount).or_default().bytes_missed += bytes;
-        }
+        let is_miss = !state.loads.contains_key(&file);
+        let missed = Traffic {
+            bytes_missed: if is_miss { bytes } else { 0 },
+            ..Traffic::default()
+        };
+        let fetched = Traffic {
+            bytes_from_store: bytes,
+            ..Traffic::default()
+        };
+        state.add(share, missed, fetched);
         is_miss
+    }
+
+    /// The traffic of the claims that still exist. It is a part of that of their mounts.
+    pub(crate) fn traffic_of_claims(
+        &self,
+        exists: impl Fn(&Share) -> bool,
+    ) -> BTreeMap<Share, Traffic> {
+        let mut state = self.state.lock();
+        state.claims.retain(|share, _| exists(share));
+        state.claims.clone()
     }
 
     /// The traffic of the mounts that still exist.
@@ -154,9 +175,6 @@ impl Activity {
             };
         });
         let mut state = self.state.lock();
-        state
-            .bytes_opened_whole
-            .retain(|mount, _| exists(MountId(*mount)));
         state.mounts.retain(|mount, _| exists(*mount));
         state.mounts.clone()
     }
@@ -169,7 +187,6 @@ impl Activity {
         let state = self.state.lock();
         InspectResponse {
             facts: None,
-            bytes_opened_whole: state.bytes_opened_whole.clone(),
             files: state.hot.opens().collect(),
             predictions: state.sample.as_ref().map_or_default(Sample::predictions),
         }

@@ -242,6 +242,16 @@ impl WorkerData for WorkerService {
         freed
     }
 
+    async fn outdate(
+        &self,
+        request: Request<FilesRequest>,
+    ) -> Result<Response<FilesResponse>, Status> {
+        self.for_each(&files_of(request), |engine, id| {
+            Ok(engine.store.outdate(id))
+        })
+        .await
+    }
+
     async fn pin(&self, request: Request<FilesRequest>) -> Result<Response<FilesResponse>, Status> {
         self.pin(request, true).await
     }

@@ -22,10 +22,11 @@ impl WorkerInsight for InsightService {
     ) -> Result<Response<InspectResponse>, Status> {
         let (engine, store) = (&self.0, self.0.store.clone());
         let mark = engine.disk.blocking(move || store.scrub_mark()).await;
-        let system = rustix::system::uname();
         let facts = Some(WorkerFacts {
-            kernel: system.release().to_string_lossy().into_owned(),
-            host_name: system.nodename().to_string_lossy().into_owned(),
+            kernel: rustix::system::uname()
+                .release()
+                .to_string_lossy()
+                .into_owned(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             scrubs: engine.metrics.scrub_passes.get(),
             is_scrubbing: mark.is_some_and(|mark| mark.next.is_some()),

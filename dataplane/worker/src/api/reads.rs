@@ -117,7 +117,8 @@ impl Reads {
         let engine = self.engine.clone();
         // Otherwise the node of the reader has a worker, which counts its opens and reads.
         let is_for_program = reach == Reach::Peers && !request.cached_only;
-        let FileRef { id, mount, .. } = file;
+        let id = file.id;
+        let share = engine.sources.share(file.mount, &file.key);
         let stream = if request.cached_only {
             let stream = ReadStream::cached(engine, file, range).await;
             stream.map_err(|error| status(error.code, error.message))?
@@ -142,7 +143,7 @@ impl Reads {
                 return Err(status(Code::Stale, "the file has a new change time"));
             }
             if is_for_program {
-                engine.sources.count_read(mount, piece.len() as u64);
+                engine.sources.count_read(share.clone(), piece.len() as u64);
             }
             if is_across_zones {
                 engine.metrics.bytes_across_zones.inc_by(piece.len() as u64);

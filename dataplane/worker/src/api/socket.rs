@@ -143,10 +143,11 @@ impl Connection {
                 return None;
             }
             Some(Call::Reuse(reuse)) => {
-                for (mount, bytes) in reuse.streamed {
+                for file in reuse.streamed {
                     let sources = &self.session.engine.sources;
-                    sources.count_from_peers(MountId(mount), bytes);
-                    sources.count_read(MountId(mount), bytes);
+                    let share = sources.share(MountId(file.mount), &file.key);
+                    sources.count_from_peers(share.clone(), file.bytes);
+                    sources.count_read(share, file.bytes);
                 }
                 for lease in reuse.leases {
                     self.session.reuse(LeaseId(lease));

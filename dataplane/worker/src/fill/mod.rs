@@ -313,8 +313,8 @@ impl Filler {
     ) -> std::result::Result<PageWriter, FillError> {
         fetch.admit().await.map_err(FillError::Source)?;
         let writer = self.writer(file_fill, fill).map_err(FillError::Cache);
-        let (mount, size) = (file_fill.file.mount(), file_fill.file.size());
-        if size > PAGE_SIZE || !self.store.has_room(mount, size) {
+        let size = file_fill.file.size();
+        if size > PAGE_SIZE || !self.store.has_room(&file_fill.file.share(), size) {
             return writer.await;
         }
         if !fill.urgency.is_urgent()

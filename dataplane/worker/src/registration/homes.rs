@@ -231,7 +231,7 @@ mod tests {
             }
         }
         let begun = std::time::Instant::now();
-        assert_eq!(store.mounts().len(), 0);
+        assert_eq!(store.shares().len(), 0);
         eprintln!("what a heartbeat tells: {:?}", begun.elapsed());
     }
 }

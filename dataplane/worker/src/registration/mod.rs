@@ -211,6 +211,10 @@ impl<N: Registrant> Registration<N> {
             heartbeat_ms: self.interval.load(Ordering::Relaxed),
             mounts: reported.mounts.clone(),
             level: Level::HIGHEST.0,
+            host_name: rustix::system::uname()
+                .nodename()
+                .to_string_lossy()
+                .into_owned(),
         };
         let register = || {
             let (mut registry, request) = (self.master.registry(), request.clone());

@@ -4,17 +4,16 @@ use super::{Registrant, homes::HomeTracker};
 use crate::{
     engine::Engine,
     identity,
-    rules::{RuleKeeper, quotas},
+    rules::{RuleKeeper, quotas, tenants},
     source::{
         View,
         mounted_store::{MountedStore, OpenStore},
     },
 };
-use forebay_cache::TenantConfig;
+use forebay_cache::{Share, TenantStatus};
 use forebay_client::{Master, Topology};
 use forebay_proto::{
     convert::with_generation,
-    policy::limits_from_wire,
     v1::{MountCounters, Tier, Worker, WorkerCounters},
 };
 use forebay_service::data_dir::DataDir;
@@ -114,14 +113,18 @@ impl Registrant for Reporter {
     }
 
     fn tiers(&self) -> Vec<Tier> {
-        let tiers = self.engine.store.tiers().into_iter().map(|tier| Tier {
-            medium: tier.medium.to_string(),
-            dir: tier.dir.display().to_string(),
-            quota: tier.quota,
-            used: tier.used,
-            files: tier.files,
-            fault: tier.fault.unwrap_or_default(),
-            bound: tier.bound.unwrap_or_default(),
+        let tiers = self.engine.store.tiers().into_iter().map(|tier| {
+            let bound = tier.bound.unwrap_or_default();
+            Tier {
+                medium: tier.medium.to_string(),
+                dir: tier.dir.display().to_string(),
+                quota: tier.quota,
+                used: tier.used,
+                files: tier.files,
+                fault: tier.fault.unwrap_or_default(),
+                bound: bound.cause.to_owned(),
+                bound_remedy: bound.remedy,
+            }
         });
         tiers.collect()
     }
@@ -136,24 +139,46 @@ impl Registrant for Reporter {
 
     fn mounts(&self) -> Vec<MountCounters> {
         let mut mounts = BTreeMap::<MountId, MountCounters>::new();
-        for (mount, bytes) in self.engine.store.mounts() {
-            let counters = mounts.entry(mount).or_default();
-            counters.cached_bytes = bytes.cached;
-            counters.home_bytes = bytes.home;
+        for (share, bytes) in self.engine.store.shares() {
+            let add = |counters: &mut MountCounters| {
+                counters.cached_bytes += bytes.cached;
+                counters.outdated_bytes += bytes.outdated;
+                counters.home_bytes += bytes.home;
+            };
+            add(mounts.entry(share.mount).or_default());
+            if share.claim.is_some() && bytes.cached > 0 {
+                add(row_of(&mut mounts, &share));
+            }
         }
-        for (mount, reached) in self.engine.store.reached_limits() {
-            let counters = mounts.entry(mount).or_default();
-            counters.at_cache_limit = reached.cache;
-            counters.at_pin_limit = reached.pinned;
+        let statuses = self.engine.store.tenant_statuses().into_iter();
+        for (share, status) in statuses.filter(|(_, it)| *it != TenantStatus::default()) {
+            let counters = row_of(&mut mounts, &share);
+            counters.tenant_cached_bytes = status.cached;
+            counters.tenant_pinned_bytes = status.pinned;
+            counters.at_cache_limit = status.is_full;
+            counters.at_pin_limit = status.has_refused_pin;
         }
         let (activity, view) = (&self.engine.sources.activity, self.engine.sources.view());
         activity.forget_idle_files();
         activity.set_capacity(self.worker().capacity);
         let exists = |mount| view.mounts.contains_key(&mount);
-        for (mount, traffic) in activity.traffic(exists) {
-            let counters = mounts.entry(mount).or_default();
-            (counters.opens, counters.opens_whole) = (traffic.opens, traffic.opens_whole);
+        // The claims first, so that their mounts have at least as much.
+        let of_claims = activity.traffic_of_claims(|share| {
+            let claim = share.claim.as_deref().unwrap_or_default();
+            self.engine.sources.share(share.mount, claim.as_bytes()) == *share
+        });
+        let of_mounts = activity.traffic(exists).into_iter();
+        for (share, traffic) in of_mounts
+            .map(|(mount, it)| (mount.into(), it))
+            .chain(of_claims)
+        {
+            let counters = row_of(&mut mounts, &share);
+            counters.opens = traffic.opens;
+            counters.opens_whole = traffic.opens_whole;
             counters.traffic = Some(traffic);
+        }
+        for (mount, reads) in self.engine.sources.failed_reads() {
+            mounts.entry(mount).or_default().failed_reads = reads;
         }
         for (mount, ids) in activity.secondaries.by_mount(exists) {
             mounts.entry(mount).or_default().secondaries.extend(ids);
@@ -206,7 +231,7 @@ impl Registrant for Reporter {
         }
         let settings = self.rules.apply(&self.engine, &view, topology);
         let store = self.engine.store.clone();
-        let (tenants, quotas) = (tenants(topology), quotas(&settings));
+        let (tenants, quotas) = (tenants(topology, &settings), quotas(&settings));
         self.engine
             .disk
             .blocking(move || store.set_tenants(tenants, quotas))
@@ -225,27 +250,16 @@ impl Registrant for Reporter {
     }
 }
 
-/// The tenants whose share of the cache is limited.
-fn tenants(topology: &Topology) -> Vec<TenantConfig> {
-    let Some(policy) = &topology.policy else {
-        return Vec::new();
-    };
-    let limits = limits_from_wire(&policy.limits);
-    let mut mounts = BTreeMap::<&str, Vec<MountId>>::new();
-    for (id, spec) in &topology.mounts {
-        mounts.entry(spec.tenant()).or_default().push(*id);
+/// The row of a claim, or else that of its mount.
+fn row_of<'a>(
+    mounts: &'a mut BTreeMap<MountId, MountCounters>,
+    share: &Share,
+) -> &'a mut MountCounters {
+    let row = mounts.entry(share.mount).or_default();
+    match &share.claim {
+        Some(claim) => row.claims.entry(claim.to_string()).or_default(),
+        None => row,
     }
-    let tenants = mounts.into_iter().filter_map(|(tenant, mounts)| {
-        let limits = limits.of(tenant);
-        let pinned = limits.pinned.or(limits.cache)?;
-        let cache = limits.cache.unwrap_or(u64::MAX);
-        Some(TenantConfig {
-            mounts,
-            cache,
-            pinned,
-        })
-    });
-    tenants.collect()
 }
 
 /// The under stores of a mount table. A store in use is kept as long as its settings stay the same.

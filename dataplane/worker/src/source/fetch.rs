@@ -137,9 +137,10 @@ impl Fetch {
                     bytes.truncate(left.min(bytes.len() as u64) as usize);
                     self.range.start += bytes.len() as u64;
                     match step {
-                        Step::Peer(..) => self
-                            .sources
-                            .count_from_peers(self.file.mount, bytes.len() as u64),
+                        Step::Peer(..) => self.sources.count_from_peers(
+                            self.sources.share(self.file.mount, &self.file.key),
+                            bytes.len() as u64,
+                        ),
                         Step::Origin => self
                             .sources
                             .count_from_store(&self.file, bytes.len() as u64),
@@ -204,8 +205,17 @@ impl Fetch {
         }
         match step {
             Step::Origin => {
-                if error.code == Code::Busy {
-                    self.sources.note_throttled(self.file.mount, &error);
+                match error.code {
+                    Code::Busy => self.sources.note_throttled(self.file.mount, &error),
+                    Code::Stale => {}
+                    _ => {
+                        *self
+                            .sources
+                            .failed_reads
+                            .lock()
+                            .entry(self.file.mount)
+                            .or_default() += 1
+                    }
                 }
                 return Err(error);
             }

@@ -10,7 +10,9 @@ use crate::{
     clock,
     metrics::Metrics,
 };
+use forebay_cache::Share;
 use forebay_client::{Error, Homes, Result, Topology, WorkerPool, placement::EXTENT_SIZE};
+use forebay_proto::v1::Traffic;
 use forebay_rpc::Dialer;
 use forebay_types::{Code, FileId, FileRef, MountId, WorkerId, caching::CacheSettings};
 use forebay_ufs::UnderStore;
@@ -79,6 +81,7 @@ pub struct Sources {
     /// others.
     avoid: Mutex<HashMap<(WorkerId, MountId), Instant>>,
     throttled: Mutex<HashMap<MountId, Instant>>,
+    failed_reads: Mutex<HashMap<MountId, u64>>,
     /// By [`Lane::index`].
     limiters: Vec<RequestLimiter>,
     /// When the homes of files were busy.
@@ -120,6 +123,7 @@ impl Sources {
             workers: WorkerPool::new(dialer),
             avoid: Mutex::default(),
             throttled: Mutex::default(),
+            failed_reads: Mutex::default(),
             limiters: lanes
                 .chain((1..=RELAY_LANES).map(Lane::Relay))
                 .map(limiter)
@@ -157,15 +161,16 @@ impl Sources {
             // The kernel may read it without anybody's knowledge.
             self.metrics.bytes_read.inc_by(file.size());
         }
-        self.activity.used(file, by, || {
-            let topology = &self.view().topology;
-            file.is_isolated
-                || topology.workers.len() <= 1
-                || topology
-                    .homes(file.id, 0)
-                    .first()
-                    .is_some_and(|home| home.id == self.own)
-        });
+        self.activity
+            .used(file, self.share(file.mount, &file.key), by, || {
+                let topology = &self.view().topology;
+                file.is_isolated
+                    || topology.workers.len() <= 1
+                    || topology
+                        .homes(file.id, 0)
+                        .first()
+                        .is_some_and(|home| home.id == self.own)
+            });
     }
 
     /// Requests a newer topology.
@@ -254,21 +259,51 @@ impl Sources {
     }
 
     /// Counts what a program reads of a file that was not completely cached when it was opened.
-    pub(crate) fn count_read(&self, mount: MountId, bytes: u64) {
-        self.activity.read(mount, bytes);
+    pub(crate) fn count_read(&self, share: Share, bytes: u64) {
+        let read = Traffic {
+            bytes_read: bytes,
+            ..Traffic::default()
+        };
+        self.activity.count(share, read);
         self.metrics.bytes_read.inc_by(bytes);
     }
 
     fn count_from_store(&self, file: &FileRef, bytes: u64) {
         self.metrics.bytes_from_ufs.inc_by(bytes);
-        if self.activity.received_from_store(file, bytes) {
+        let share = self.share(file.mount, &file.key);
+        if self.activity.received_from_store(file.id, share, bytes) {
             self.metrics.bytes_missed.inc_by(bytes);
         }
     }
 
-    pub(crate) fn count_from_peers(&self, mount: MountId, bytes: u64) {
-        self.activity.received_from_peer(mount, bytes);
+    pub(crate) fn count_from_peers(&self, share: Share, bytes: u64) {
+        let received = Traffic {
+            bytes_from_peers: bytes,
+            ..Traffic::default()
+        };
+        self.activity.count(share, received);
         self.metrics.bytes_from_peers.inc_by(bytes);
+    }
+
+    /// The share for which the traffic of a file is counted.
+    pub(crate) fn share(&self, mount: MountId, key: &[u8]) -> Share {
+        let view = self.view();
+        let claim = view
+            .settings
+            .get(&mount)
+            .and_then(|it| it.claims.around(key));
+        Share {
+            mount,
+            claim: claim.cloned(),
+        }
+    }
+
+    /// The reads that the store of each mount has failed.
+    pub(crate) fn failed_reads(&self) -> HashMap<MountId, u64> {
+        let mut failed = self.failed_reads.lock();
+        let view = self.view();
+        failed.retain(|mount, _| view.mounts.contains_key(mount));
+        failed.clone()
     }
 
     fn note_throttled(&self, mount: MountId, error: &Error) {

@@ -98,8 +98,7 @@ impl Registrant for SimulatedWorker {
             quota,
             used: quota / 4 * 3,
             files: 20_000,
-            fault: String::new(),
-            bound: String::new(),
+            ..Tier::default()
         };
         vec![tier("MEM", 64 << 30), tier("SSD", 3_840_000_000_000)]
     }

@@ -142,7 +142,7 @@ fn tiers<'a>(workers: impl Iterator<Item = &'a Worker>) -> Vec<TierStatus> {
             used_bytes: 0,
         });
         // A failed tier has no capacity.
-        if tier.fault.is_none() {
+        if !tier.has_failed {
             sum.capacity_bytes = view::sum([sum.capacity_bytes, tier.quota]);
             sum.used_bytes = view::sum([sum.used_bytes, tier.used]);
         }
@@ -274,20 +274,18 @@ fn was(observed: &Observed<'_>, reasons: &[Reason]) -> bool {
     ready.is_some_and(|c| c.status == "True" || reasons.iter().any(|reason| c.reason == *reason))
 }
 
-/// What the first few tiers have to say.
-fn about_tiers(
-    observed: &Observed<'_>,
-    text: fn(&view::Tier) -> Option<&String>,
-) -> Option<String> {
-    let workers = observed.view.workers.iter().filter(|worker| worker.alive);
-    let texts = workers.flat_map(|worker| {
-        worker
-            .tiers
-            .iter()
-            .filter_map(text)
-            .map(|text| format!("worker {}: {text}", worker.address))
+/// The first few problems of each reason that masters and workers have. The pods say more of those that are down, and the recovery
+/// of a loss.
+fn listed(observed: &Observed<'_>, said: &[(Reason, String)]) -> Vec<(Reason, String)> {
+    let all = observed.view.problems.chunk_by(|a, b| a.reason == b.reason);
+    let reasons = all.filter_map(|same| {
+        let own = same.iter().filter(|it| it.object.path().is_none());
+        let texts: Vec<_> = own.take(NAMED).map(ToString::to_string).collect();
+        (!texts.is_empty()).then(|| (Reason::from(same[0].reason), texts.join("; ")))
     });
-    Some(texts.take(NAMED).collect::<Vec<_>>().join("; ")).filter(|all| !all.is_empty())
+    let is_new =
+        |reason: Reason| reason != Reason::MetadataLost && said.iter().all(|(it, _)| *it != reason);
+    reasons.filter(|(reason, _)| is_new(*reason)).collect()
 }
 
 fn degraded(
@@ -344,16 +342,9 @@ fn degraded(
         );
         found.push((reason, message));
     }
-    found.extend(
-        about_tiers(observed, |tier| tier.fault.as_ref())
-            .map(|faults| (Reason::TierFailed, faults)),
-    );
-    if let Some(warning) = &observed.view.disk_warning {
-        found.push((
-            Reason::MasterDiskFilling,
-            format!("{warning}: raise spec.masters.storage.size, or delete a Dataset"),
-        ));
-    }
+    let mut listed = listed(observed, &found);
+    let notice = listed.pop_if(|(reason, _)| *reason == Reason::FilesLimited);
+    found.extend(listed);
     if let Some(why) = observed.not_grown {
         found.push((
             Reason::VolumeExpansionFailed,
@@ -375,8 +366,8 @@ fn degraded(
             .chain(recovery::loss(observed)),
     );
     match found.first() {
-        None => match about_tiers(observed, |tier| tier.bound.as_ref()) {
-            Some(bounds) => Finding::no(DEGRADED, Reason::FilesLimited, bounds),
+        None => match notice {
+            Some((reason, message)) => Finding::no(DEGRADED, reason, message),
             None => Finding::no(
                 DEGRADED,
                 Reason::Healthy,

@@ -69,8 +69,8 @@ pub enum VolumeAction {
     /// Remove a deleted claim from the volume with that name, so that a new claim can be bound to
     /// it.
     Release(String),
-    /// Close the volume with that name to new pods for a reason, or open it again.
-    EndAccess(String, Option<String>),
+    /// Set an annotation of the volume with that name, or remove it.
+    Annotate(String, &'static str, Option<String>),
     /// Set the capacity of the volume with that name.
     ExpandVolume(String, String),
     /// Set the capacity in the status of a claim.

@@ -38,7 +38,7 @@ pub(super) fn plan(observed: &Observed<'_>) -> Plan {
     let Masters::Leading {
         table,
         usage,
-        faults,
+        problems,
         ..
     } = observed.masters
     else {
@@ -59,7 +59,7 @@ pub(super) fn plan(observed: &Observed<'_>) -> Plan {
             cluster,
             &mut serving,
             table,
-            faults,
+            problems,
             claim::Fit::Bound,
         );
         plan.calls = serving.calls;

@@ -111,25 +111,10 @@ fn following(dataset: &Dataset) -> impl Iterator<Item = &Mount> {
     dataset.spec.mounts.iter().filter(|it| it.events.is_some())
 }
 
-/// Reason and message for the first mount whose events do not arrive.
-pub(super) fn trouble(
-    observed: &Observed<'_>,
-    usage: &BTreeMap<String, MountUsage>,
-) -> Option<(Reason, String)> {
-    let root = root(&Key::of(observed.dataset));
+/// Reason and message for the first mount whose webhook cannot be served.
+pub(super) fn trouble(observed: &Observed<'_>) -> Option<(Reason, String)> {
     following(observed.dataset).find_map(|mount| {
-        let (reason, message) = webhook_trouble(observed, mount).or_else(|| {
-            let reported = usage
-                .get(&mount::path(&root, &mount.path))?
-                .events
-                .as_ref()?;
-            let reason = match reported.state() {
-                State::Waiting | State::Healthy => return None,
-                State::Failed => Reason::EventsFailing,
-                State::MissingEvents => Reason::EventsMissed,
-            };
-            Some((reason, reported.message.clone()))
-        })?;
+        let (reason, message) = webhook_trouble(observed, mount)?;
         Some((reason, format!("{}: events: {message}", mount.path)))
     })
 }

@@ -10,6 +10,7 @@ pub mod events;
 mod findings;
 pub mod mount;
 mod moving;
+mod notice;
 pub mod own_claim;
 pub mod placement;
 mod quota;
@@ -32,7 +33,7 @@ use crate::plan::{
     condition::{DEGRADED, Finding, PROGRESSING, READY},
     dataset::{
         findings::{Found, findings},
-        mount::{Attempt, Call, Effect, Fault, Outcome, Standing, Table, Verdict, Wanted},
+        mount::{Attempt, Call, Effect, Outcome, Standing, Table, Verdict, Wanted},
         placement::Placement,
     },
     name::{FINALIZER, Key, Names, cluster_of, root, uid},
@@ -41,6 +42,7 @@ use crate::plan::{
     unreadable::{self, Unreadable},
 };
 use forebay_crds::{CacheCluster, Dataset, DatasetStatus, Mount, Write};
+use forebay_health::{self as health, Problem};
 use forebay_proto::v1::{MountUsage, VolumeJob};
 use forebay_seal::SealKey;
 use forebay_types::{
@@ -85,6 +87,9 @@ pub struct Observed<'a> {
     pub now: Timestamp,
 }
 
+/// Most problems in the message of a condition.
+const NAMED_PROBLEMS: usize = 3;
+
 /// The volume of a claim that a user created from the Dataset.
 #[derive(Clone, Debug)]
 pub struct UserVolume {
@@ -103,8 +108,8 @@ pub enum Masters<'a> {
         table: &'a Table,
         /// Number of workers that send heartbeats.
         workers: usize,
-        /// Under stores that have failed, by the path of the mount.
-        faults: &'a BTreeMap<String, Fault>,
+        /// Of the whole cluster, the most serious first.
+        problems: &'a [Problem],
         /// Figures of mounts, by path.
         usage: &'a BTreeMap<String, MountUsage>,
         /// The nodes of workers that cache files of the Dataset.
@@ -172,6 +177,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         ..decide(observed)
     };
     reclaim::plan(observed, &mut plan);
+    plan.volume.extend(notice::plan(observed, &plan.findings));
     plan
 }
 
@@ -316,37 +322,21 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
         Masters::Leading {
             table,
             workers,
-            faults,
+            problems,
             usage,
             nodes,
             has_loss,
         } => {
-            mounts(observed, cluster, &mut plan, table, faults, fit);
+            mounts(observed, cluster, &mut plan, table, problems, fit);
             revision::amend(&mut plan.findings, dataset, table, usage);
             let healthy = plan
                 .findings
                 .iter_mut()
                 .find(|f| f.reason == Reason::Healthy);
-            let failing = status::dirty(dataset, usage).filter(|dirty| dirty.failed > 0);
-            let trouble = failing
-                .map(|dirty| (Reason::UploadsFailing, dirty.to_string()))
-                .or_else(|| scratch::trouble(&status::figures(dataset, usage, observed.now)))
-                .or_else(|| {
-                    Some((
-                        Reason::LimitReached,
-                        status::reached_limits(dataset, usage)?,
-                    ))
-                })
-                .or_else(|| moving::trouble(dataset, usage))
-                .or_else(|| events::trouble(observed, usage))
+            let trouble = listed(dataset, problems)
+                .or_else(|| events::trouble(observed))
                 .or_else(|| cache::trouble(dataset, cluster))
                 .or_else(|| Some((Reason::InvalidMount, status::stray_blank(dataset, usage)?)))
-                .or_else(|| {
-                    Some((
-                        Reason::ConflictCopies,
-                        status::conflict_copies(dataset, usage)?,
-                    ))
-                })
                 .or_else(|| lost_modes(dataset).filter(|_| has_loss));
             let finding = trouble
                 .map(|(reason, message)| Finding::yes(DEGRADED, reason, message))
@@ -378,6 +368,24 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
         }
     }
     plan
+}
+
+/// The problems that the mounts of a Dataset have, under the reason of the first.
+fn listed(dataset: &Dataset, problems: &[Problem]) -> Option<(Reason, String)> {
+    let root = root(&Key::of(dataset));
+    let own = problems.iter().filter_map(|problem| {
+        let health::Object::Mount(path) = &problem.object else {
+            return None;
+        };
+        let inside = path
+            .strip_prefix(&root)
+            .filter(|rest| rest.is_empty() || rest.starts_with('/'))?;
+        // The standings of its mounts have the failures of their stores.
+        let text = format!("/{}: {}", inside.trim_start_matches('/'), problem.message());
+        (!problem.reason.is_of_store()).then_some((problem.reason, text))
+    });
+    let (reasons, texts): (Vec<_>, Vec<_>) = own.take(NAMED_PROBLEMS).unzip();
+    Some(((*reasons.first()?).into(), texts.join("; ")))
 }
 
 /// What a loss of metadata means to the users of a Dataset, who may be unable to see its cluster.
@@ -419,7 +427,7 @@ fn mounts(
     cluster: &CacheCluster,
     plan: &mut Plan,
     table: &Table,
-    faults: &BTreeMap<String, Fault>,
+    problems: &[Problem],
     fit: claim::Fit,
 ) {
     let dataset = observed.dataset;
@@ -444,11 +452,16 @@ fn mounts(
             None => {
                 let attempt = observed.attempts.get(&wanted.path);
                 let mut verdict = mount::judge(&wanted, table, attempt, in_use, observed.now);
-                let fault = faults.get(&wanted.path).cloned();
-                if let Some(Fault { reason, message }) =
-                    fault.filter(|_| verdict.standing == Standing::Mounted)
+                let is_of_store = |it: &&Problem| {
+                    it.reason.is_of_store() && it.object.path() == Some(&wanted.path)
+                };
+                if let Some(problem) = problems.iter().find(is_of_store)
+                    && verdict.standing == Standing::Mounted
                 {
-                    verdict.standing = Standing::Failed { reason, message };
+                    verdict.standing = Standing::Failed {
+                        reason: problem.reason.into(),
+                        message: problem.message(),
+                    };
                 }
                 verdict
             }

@@ -3,7 +3,6 @@
 use crate::plan::{
     dataset::{mount, status},
     name::{Key, root},
-    reason::Reason,
     view::sum,
 };
 use forebay_crds::{Dataset, MoveStatus};
@@ -53,17 +52,4 @@ pub(super) fn figures(dataset: &Dataset, usage: &BTreeMap<String, MountUsage>) -
         last_run_time: status::time(report.last_run_ns),
     });
     figures.collect()
-}
-
-/// Reason and message for the first move that fails.
-pub(super) fn trouble(
-    dataset: &Dataset,
-    usage: &BTreeMap<String, MountUsage>,
-) -> Option<(Reason, String)> {
-    let (path, report) = reports(dataset, usage).find(|(_, it)| !it.error.is_empty())?;
-    let text = format!(
-        "{path}: cannot move files to the {} store: {}; correct that, and the next run retries them",
-        report.to, report.error
-    );
-    Some((Reason::MoveFailing, text))
 }

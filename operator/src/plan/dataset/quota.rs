@@ -13,6 +13,8 @@ use k8s_openapi::{
 use kube::ResourceExt;
 use std::collections::BTreeMap;
 
+const UNLIMITED: u64 = 1 << 60;
+
 /// The quotas of a mount of a Dataset.
 pub(super) fn of_mount(dataset: &Dataset, mount: &Mount, volumes: &[UserVolume]) -> Quotas {
     let mut quotas = Quotas::default();
@@ -27,10 +29,17 @@ pub(super) fn of_mount(dataset: &Dataset, mount: &Mount, volumes: &[UserVolume])
     for UserVolume { volume, .. } in volumes.iter().filter(|volume| volume.claim.is_some()) {
         if let Some(directory) = volume::provisioned_directory(volume)
             && let Some(directory) = format!("/{directory}").strip_prefix(&inside)
-            && !volume::is_copying(volume)
             && let Some(size) = capacity(volume)
         {
-            quotas.set(directory, bytes(size));
+            // The quota makes the directory count against the namespace of the claim, also while it has no size yet.
+            quotas.set(
+                directory,
+                if volume::is_copying(volume) {
+                    UNLIMITED
+                } else {
+                    bytes(size)
+                },
+            );
         }
     }
     quotas

@@ -154,7 +154,8 @@ pub(super) fn amend(findings: &mut [Finding], dataset: &Dataset, table: &Table, 
         };
         match (
             list.state(),
-            list.trouble().map(|why| format!("{}: {why}", mount.path)),
+            list.trouble()
+                .map(|(cause, remedy)| format!("{}: {cause}; {remedy}", mount.path)),
         ) {
             (State::Frozen, _) if !is_named(mount, &list) => {
                 let why = format!(
@@ -163,10 +164,7 @@ pub(super) fn amend(findings: &mut [Finding], dataset: &Dataset, table: &Table, 
                 );
                 *ready = Finding::no(READY, Reason::FreezeBroken, why);
             }
-            (State::Frozen, None) => {}
-            (State::Frozen, Some(why)) => {
-                *degraded = Finding::yes(DEGRADED, Reason::FreezeBroken, why);
-            }
+            (State::Frozen, _) => {}
             (_, Some(why)) => *ready = Finding::no(READY, Reason::FreezeBroken, why),
             (_, None) => {
                 let progress = format!("{}: {list}", mount.path);

@@ -3,6 +3,7 @@
 use super::{Observed, claim::VolumeAction, may_use, volume};
 use crate::plan::name::Key;
 use forebay_crds::{CacheCluster, Dataset};
+use forebay_types::policy::ACCESS_ENDED;
 use k8s_openapi::api::core::v1::PersistentVolume;
 use kube::ResourceExt as _;
 
@@ -36,7 +37,7 @@ pub(super) fn plan(observed: &Observed<'_>, cluster: &CacheCluster) -> Vec<Volum
         let why =
             of_dataset(observed.dataset, cluster).or_else(|| of_claim(observed.dataset, volume));
         let is_marked = why.as_deref() == volume::access_ended(volume);
-        (!is_marked).then(|| VolumeAction::EndAccess(volume.name_any(), why))
+        (!is_marked).then(|| VolumeAction::Annotate(volume.name_any(), ACCESS_ENDED, why))
     };
     observed
         .volume

@@ -2,7 +2,7 @@
 
 use super::mount::Standing;
 use crate::plan::{name::Key, reason::Reason};
-use forebay_crds::{CacheCluster, Dataset, DatasetStatus};
+use forebay_crds::{CacheCluster, Dataset};
 use kube::ResourceExt as _;
 
 /// Fails if the scratch files of a Dataset could take more than its namespace may pin. Neither can be evicted, and all may be
@@ -29,15 +29,6 @@ pub(super) fn check(dataset: &Dataset, cluster: &CacheCluster) -> Result<(), Sta
             Key::of(cluster)
         ),
     })
-}
-
-/// Reason and message if files are lost.
-pub(super) fn trouble(figures: &DatasetStatus) -> Option<(Reason, String)> {
-    let text = format!(
-        "{} scratch files are on workers that are gone, and cannot be read: bring their nodes back, or remove the files",
-        figures.lost_files?
-    );
-    Some((Reason::FilesLost, text))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use crate::plan::{
     console::prices,
     dataset::mount,
-    name::{Key, cluster_of, root},
+    name::{Key, root},
     view,
 };
 use forebay_console::Rates;
@@ -123,46 +123,6 @@ pub fn dirty(dataset: &Dataset, usage: &BTreeMap<String, MountUsage>) -> Option<
             .chain(usage.get(&root))
             .filter_map(|usage| usage.dirty.clone()),
     )
-}
-
-/// A message about the limits that the namespace of a Dataset has reached, if any.
-pub fn reached_limits(dataset: &Dataset, usage: &BTreeMap<String, MountUsage>) -> Option<String> {
-    let key = Key::of(dataset);
-    // All mounts of a namespace report the same.
-    let usage = dataset
-        .spec
-        .mounts
-        .iter()
-        .find_map(|m| usage.get(&mount::path(&root(&key), &m.path)))?;
-    let limits = [
-        (usage.at_cache_limit, "cache (its files evict each other)"),
-        (usage.at_pin_limit, "pinned (further files are not pinned)"),
-        (usage.at_file_limit, "files (no files can be added)"),
-        (usage.at_request_limit, "requests (they are delayed)"),
-    ];
-    let reached: Vec<_> = limits
-        .into_iter()
-        .filter_map(|(is_reached, text)| is_reached.then_some(text))
-        .collect();
-    (!reached.is_empty()).then(|| {
-        format!(
-            "namespace {} has reached its limit of {}: raise it in spec.limits of CacheCluster {}",
-            key.namespace,
-            reached.join(", "),
-            cluster_of(dataset)
-        )
-    })
-}
-
-/// A message about the conflict copies in the mounts of a Dataset, if there are any.
-pub fn conflict_copies(dataset: &Dataset, usage: &BTreeMap<String, MountUsage>) -> Option<String> {
-    let root = root(&Key::of(dataset));
-    let mounts = dataset.spec.mounts.iter();
-    let usage = mounts.filter_map(|m| usage.get(&mount::path(&root, &m.path)));
-    let copies = view::sum(usage.map(|it| it.conflict_copies));
-    (copies > 0).then(|| {
-        format!("two writers changed a file at the same time, conflict copies: {copies}; list them with 'forebay fs problems', merge them, then remove them")
-    })
 }
 
 /// A message if comparisons with the stores cost more than a dollar a day.

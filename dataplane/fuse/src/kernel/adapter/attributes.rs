@@ -19,7 +19,7 @@ use crate::{
     metrics::Op,
 };
 use forebay_types::{Access, Name, SetAttr, XattrChange};
-use forebay_vfs::{Leased, now_ns};
+use forebay_vfs::{Leased, as_user, now_ns};
 use rustix::fs::{OFlags, XattrFlags};
 use std::time::Duration;
 
@@ -95,6 +95,7 @@ impl Adapter {
         let size = (set.valid & fattr::SIZE != 0).then_some(set.size);
         let clears = clears_set_ids(set);
         let (fs, by_path, set) = (self.fs.clone(), set.valid & fattr::FH == 0, to_set(set));
+        let user = size.and_then(|_| self.user(request));
         self.serve(Op::Other, request, async move {
             let changed = async {
                 let mut set = fs.ownership().change(set);
@@ -107,7 +108,7 @@ impl Adapter {
                 }
                 fs.setattr(request.ino, set).await
             };
-            match changed.await {
+            match as_user(user, changed).await {
                 Ok(attr) => {
                     let (stat, valid) = leased_stat(&fs, &attr, Duration::ZERO);
                     reply.value(&AttrOut::new(stat, valid));

@@ -27,7 +27,7 @@ use crate::{
     metrics::Op,
 };
 use forebay_types::{FileKind, Ino};
-use forebay_vfs::{Durability, seems_cached};
+use forebay_vfs::{Durability, as_user, seems_cached};
 use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise};
 use std::{
     num::NonZeroU64,
@@ -160,7 +160,7 @@ impl Adapter {
         };
         let handle = handle(request.id, Some(access.process), true);
         let opened = OpenOut::new(handle, self.past_page_cache(flags) | fopen::KEEP_CACHE);
-        self.serve(Op::Create, request, async move {
+        self.serve_change(Op::Create, request, async move {
             match fs
                 .create((request.ino, name.as_deref()), mode, access)
                 .await
@@ -194,6 +194,7 @@ impl Adapter {
             self.past_page_cache(flags),
         );
         let quiet = flag_if(writer.is_none(), self.no_flush(node));
+        let user = writer.and_then(|_| self.user(request));
         self.serve(Op::Open, request, async move {
             if let Err(failure) = fs.check_path(request.thread, node).await {
                 if writer.is_some() {
@@ -202,7 +203,7 @@ impl Adapter {
                 return fail(&fs, Op::Open, &failure, reply);
             }
             // Boxed, because it is large.
-            let opened = match Box::pin(fs.open_draft(node, access)).await {
+            let opened = match Box::pin(as_user(user, fs.open_draft(node, access))).await {
                 Ok(Some(opened)) => opened,
                 // The draft has just ended.
                 Ok(None) => {

@@ -76,7 +76,7 @@ impl Adapter {
             return reply.error(libc::EINVAL);
         };
         let (fs, invalidations) = (self.fs.clone(), self.invalidations.clone());
-        self.serve(Op::Other, request, async move {
+        self.serve(Op::Lock, request, async move {
             let signal = interrupted(request.thread);
             match fs.lock(call, waits.then_some(signal)).await {
                 Ok(outdated) => {
@@ -85,7 +85,7 @@ impl Adapter {
                     }
                     reply.ok();
                 }
-                Err(failure) => fail(&fs, Op::Other, &failure, reply),
+                Err(failure) => fail(&fs, Op::Lock, &failure, reply),
             }
         });
     }

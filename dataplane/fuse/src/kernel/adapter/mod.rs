@@ -23,11 +23,14 @@ use super::{
         request::{Operation, Request},
     },
 };
-use crate::{fs::Fs, metrics::Op, mounter::Mounter};
+use crate::{fs::Fs, kernel::closing::field, metrics::Op, mounter::Mounter};
+use forebay_concurrency::Awaited;
 use forebay_types::Ino;
+use forebay_vfs::as_user;
 use killed::killed;
 use quick_cache::sync::Cache;
 use std::{
+    fs,
     future::Future,
     path::PathBuf,
     sync::{
@@ -160,6 +163,21 @@ impl Adapter {
         self.serve_since(Instant::now(), op, by, work);
     }
 
+    /// Serves a request that changes a name or opens a file for writing.
+    fn serve_change(&self, op: Op, by: Request, work: impl Future<Output = ()> + Send + 'static) {
+        self.serve(op, by, as_user(self.user(by), work));
+    }
+
+    /// The user that the audit log of a volume names. The kernel tells it only in some requests.
+    fn user(&self, by: Request) -> Option<u32> {
+        self.fs.volume_id.as_ref()?;
+        if by.uid != u32::MAX {
+            return Some(by.uid);
+        }
+        let status = fs::read_to_string(format!("/proc/{}/status", by.thread)).ok()?;
+        field(&status, "Uid:", 10)?.try_into().ok()
+    }
+
     /// Serves a request as `serve` does, but its work has been under way since `started`.
     fn serve_since(
         &self,
@@ -182,11 +200,14 @@ impl Adapter {
                 self.cpu_latency.deferred();
                 self.waiting.spawn_on(
                     async move {
+                        let awaited = Awaited::default();
                         tokio::select! {
-                            () = work => fs.metrics.answered(op, started.elapsed()),
+                            biased;
+                            () = awaited.by(work) => fs.metrics.answered(op, started.elapsed()),
                             () = killed(thread) => {
                                 tracing::debug!(?op, thread, "the program that waited for the answer was killed");
                             }
+                            never = fs.report_if_hanging(op, by.ino, &awaited) => match never {},
                         }
                     },
                     &self.runtime,

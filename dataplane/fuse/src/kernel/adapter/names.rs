@@ -19,7 +19,7 @@ use crate::{
     metrics::Op,
 };
 use forebay_types::{Attr, Code, FileKind, Ino, Special, strict::is_array_marker};
-use forebay_vfs::Leased;
+use forebay_vfs::{Leased, as_user};
 use rustix::fs::RenameFlags;
 use std::time::Duration;
 
@@ -137,7 +137,7 @@ impl Adapter {
 
     pub(super) fn symlink(&self, request: Request, name: Vec<u8>, target: Vec<u8>, reply: Reply) {
         let (fs, access) = (self.fs.clone(), access(request, 0o644));
-        self.serve(Op::Other, request, async move {
+        self.serve_change(Op::Other, request, async move {
             let made = fs.symlink((request.ino, &name), &target, access).await;
             let made = fs.unless_made(made, (request.ino, &name), request.id).await;
             answer_made(&fs, Op::Other, (request.ino, &name), made, reply);
@@ -162,7 +162,7 @@ impl Adapter {
         };
         let fs = self.fs.clone();
         let access = fs.ownership().create(access(request, mode), FileKind::File);
-        self.serve(Op::Create, request, async move {
+        self.serve_change(Op::Create, request, async move {
             let made = fs.mknod((request.ino, &name), access, special).await;
             let made = fs.unless_made(made, (request.ino, &name), request.id).await;
             answer_made(&fs, Op::Create, (request.ino, &name), made, reply);
@@ -171,7 +171,7 @@ impl Adapter {
 
     pub(super) fn link(&self, request: Request, name: Vec<u8>, file: Ino, reply: Reply) {
         let fs = self.fs.clone();
-        self.serve(Op::Other, request, async move {
+        self.serve_change(Op::Other, request, async move {
             let linked = fs.hard_link(file, (request.ino, &name), request.id).await;
             answer_made(&fs, Op::Other, (request.ino, &name), linked, reply);
         });
@@ -179,7 +179,7 @@ impl Adapter {
 
     pub(super) fn unlink(&self, request: Request, name: Vec<u8>, reply: Reply) {
         let fs = self.fs.clone();
-        self.serve(Op::Other, request, async move {
+        self.serve_change(Op::Other, request, async move {
             let unlinked = fs.unlink(request.ino, &name, request.thread).await;
             let unlinked = request.id.unless_done(unlinked, Code::NotFound);
             answer(&fs, Op::Other, unlinked, reply);
@@ -188,7 +188,7 @@ impl Adapter {
 
     pub(super) fn rmdir(&self, request: Request, name: Vec<u8>, reply: Reply) {
         let fs = self.fs.clone();
-        self.serve(Op::Other, request, async move {
+        self.serve_change(Op::Other, request, async move {
             let removed = fs.rmdir(request.ino, &name).await;
             let removed = request.id.unless_done(removed, Code::NotFound);
             if removed.is_ok() {
@@ -217,6 +217,7 @@ impl Adapter {
                 }
                 answer(&fs, Op::Other, exchanged, reply);
             };
+            let exchange = as_user(self.user(request), exchange);
             // It must not stop halfway if the program is killed.
             return drop(self.waiting.spawn_on(exchange, &self.runtime));
         }
@@ -224,7 +225,7 @@ impl Adapter {
         if !no_replace && !flags.is_empty() {
             return reply.error(libc::EINVAL);
         }
-        self.serve(Op::Other, request, async move {
+        self.serve_change(Op::Other, request, async move {
             let (from, to) = ((request.ino, &*name), (to.0, &*to.1));
             let renamed = fs
                 .rename(from, to, no_replace, request.id, request.thread)

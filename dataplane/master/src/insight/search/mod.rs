@@ -40,7 +40,7 @@ pub(crate) fn search(
     deadline: Instant,
 ) -> Result<SearchResponse> {
     let pattern = (!request.name.is_empty())
-        .then(|| Pattern::new(&request.name))
+        .then(|| Pattern::new(&request.name, request.ignores_case))
         .transpose()?;
     let mut roots = request
         .paths

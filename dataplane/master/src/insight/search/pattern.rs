@@ -2,7 +2,7 @@
 
 use forebay_namespace::error::{Error, Result};
 use forebay_types::Code;
-use globset::{Glob, GlobMatcher};
+use globset::{GlobBuilder, GlobMatcher};
 use memchr::memmem::Finder;
 use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _};
 
@@ -16,17 +16,21 @@ pub(super) struct Pattern<'a> {
 }
 
 impl Pattern<'_> {
-    pub(super) fn new(text: &str) -> Result<Pattern<'_>> {
+    pub(super) fn new(text: &str, ignores_case: bool) -> Result<Pattern<'_>> {
         let invalid = |text| Error::new(Code::InvalidArgument, text);
         if text.len() > MAX_GLOB {
             return Err(invalid(format!(
                 "the glob has more than {MAX_GLOB} bytes: shorten it"
             )));
         }
-        let glob =
-            Glob::new(text).map_err(|error| invalid(format!("invalid glob: {}", error.kind())))?;
+        let glob = GlobBuilder::new(text)
+            .case_insensitive(ignores_case)
+            .build();
+        let glob = glob.map_err(|error| invalid(format!("invalid glob: {}", error.kind())))?;
+        let mut literals = literals(text);
+        literals.retain(|it| !(ignores_case && it.contains(|c: char| c.is_ascii_alphabetic())));
         Ok(Pattern {
-            literals: literals(text).into_iter().map(Finder::new).collect(),
+            literals: literals.into_iter().map(Finder::new).collect(),
             glob: glob.compile_matcher(),
         })
     }
@@ -66,9 +70,10 @@ mod tests {
         #[test]
         fn it_matches_what_the_glob_matches(
             text in r"([aé*?,!/\\\[\]{}]|\*|\*\*/|\{a,é\}|\[!a\]|\[\]a\]){1,5}",
-            names in prop::collection::vec(r"[aé*,\]]{1,4}", 200),
+            names in prop::collection::vec(r"[aAé*,\]]{1,4}", 200),
+            ignores_case: bool,
         ) {
-            if let Ok(pattern) = Pattern::new(&text) {
+            if let Ok(pattern) = Pattern::new(&text, ignores_case) {
                 for name in names {
                     prop_assert_eq!(pattern.matches(name.as_bytes()), pattern.glob.is_match(&name), "{}", name);
                 }

@@ -141,8 +141,10 @@ impl Run {
         load.filter.trail = None;
         let mut end = self.end(job.progress());
         let failed = end.files_failed > 0;
+        let verified = verify(&load, &mut end).await;
+        // The failures of the load say more.
         if !failed {
-            verify(&load, &mut end).await?;
+            verified?;
         }
         Ok((end, failed || is_resumed))
     }

@@ -162,7 +162,7 @@ fn what_live_workers_have_of_a_mount_is_known() {
     let interval = workers.register(register(3), None, start).unwrap();
     workers.register(register(9), None, start).unwrap();
     let cached = |mount, at| {
-        let reported = workers.usage(at).remove(&MountId(mount));
+        let reported = workers.usage(at).remove(&(MountId(mount), None));
         let usage = reported
             .unwrap_or_default()
             .with_metadata(MountId(mount), Usage::default());

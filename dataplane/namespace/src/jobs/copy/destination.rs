@@ -84,14 +84,9 @@ pub(super) fn writable_mount(context: &Context, dir: Ino) -> Result<(MountId, Ar
 impl Destination<'_> {
     pub(crate) fn new(context: &Context, dir: Ino) -> Result<Destination<'_>> {
         let (mount, spec) = writable_mount(context, dir)?;
-        if context
-            .namespace
-            .meta()
-            .file_limit(spec.tenant(), 0)
-            .is_some()
-        {
-            let text = format!("namespace {} has reached its limit of files", spec.tenant());
-            return Err(Error::new(Code::QuotaExceeded, text));
+        let meta = context.namespace.meta();
+        if let Some(reason) = meta.path(dir)?.and_then(|path| meta.file_limit(&path, 0)) {
+            return Err(Error::new(Code::QuotaExceeded, reason));
         }
         Ok(Destination {
             context,

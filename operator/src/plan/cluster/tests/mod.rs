@@ -109,8 +109,7 @@ impl Default for Case {
                 medium: "SSD".to_owned(),
                 quota: 10 << 30,
                 used: 1 << 30,
-                fault: None,
-                bound: None,
+                has_failed: false,
             }],
         };
         Case {
@@ -297,12 +296,26 @@ fn conditions_say_what_is_the_matter() {
         "Serving !Settled !Healthy",
         "another node is another matter"
     );
-    let broken = |c: &mut Case| c.view.workers[0].tiers[0].fault = Some("disk".into());
-    assert_eq!(case(&broken), "Serving !Settled TierFailed");
-    let bound = |c: &mut Case| c.view.workers[0].tiers[0].bound = Some("memory".into());
-    assert_eq!(case(&bound), "Serving !Settled !FilesLimited");
-    let filling = |c: &mut Case| c.view.disk_warning = Some("71 %".into());
-    assert_eq!(case(&filling), "Serving !Settled MasterDiskFilling");
+    let listed = |reason| {
+        case(&|c: &mut Case| {
+            c.view.problems = vec![forebay_health::Problem {
+                reason,
+                ..forebay_health::no_leader()
+            }];
+        })
+    };
+    assert_eq!(
+        listed(forebay_health::Reason::TierFailed),
+        "Serving !Settled TierFailed"
+    );
+    assert_eq!(
+        listed(forebay_health::Reason::FilesLimited),
+        "Serving !Settled !FilesLimited"
+    );
+    assert_eq!(
+        listed(forebay_health::Reason::MasterDiskFilling),
+        "Serving !Settled MasterDiskFilling"
+    );
     let lost = |c: &mut Case| {
         c.view.following.remove(&3);
     };

@@ -259,7 +259,9 @@ fn a_store_is_replaced_while_pods_read_the_old_one() {
 fn volumes_are_closed_while_their_namespace_has_no_access() {
     let closed = |case: &Case| -> Vec<bool> {
         let marks = case.plan().volume.into_iter().filter_map(|act| match act {
-            claim::VolumeAction::EndAccess(_, why) => Some(why.is_some()),
+            claim::VolumeAction::Annotate(_, forebay_types::policy::ACCESS_ENDED, why) => {
+                Some(why.is_some())
+            }
             _ => None,
         });
         marks.collect()

@@ -57,12 +57,13 @@ fn not_ready_for(reason: Reason) -> CacheCluster {
     cluster
 }
 
-fn fault(path: &str) -> BTreeMap<String, Fault> {
-    let fault = Fault {
-        reason: Reason::StoreUnreachable,
-        message: "no answer".to_owned(),
-    };
-    [(path.to_owned(), fault)].into()
+fn fault(path: &str) -> Vec<Problem> {
+    vec![Problem {
+        reason: health::Reason::StoreUnreachable,
+        object: health::Object::Mount(path.to_owned()),
+        cause: "no answer".to_owned(),
+        remedy: "wait".to_owned(),
+    }]
 }
 
 fn claim(phase: &str) -> PersistentVolumeClaim {
@@ -129,7 +130,7 @@ struct Case {
     leaderless_since: i64,
     workers: usize,
     has_loss: bool,
-    faults: BTreeMap<String, Fault>,
+    faults: Vec<Problem>,
     usage: BTreeMap<String, MountUsage>,
     secrets: BTreeMap<String, Secret>,
     attempts: BTreeMap<String, Attempt>,
@@ -151,7 +152,7 @@ impl Default for Case {
             leaderless_since: 0,
             workers: 1,
             has_loss: false,
-            faults: BTreeMap::new(),
+            faults: Vec::new(),
             usage: BTreeMap::new(),
             secrets: [("s".to_owned(), Secret::Present(credentials("k")))].into(),
             attempts: BTreeMap::new(),
@@ -169,6 +170,16 @@ impl Default for Case {
 impl Case {
     fn plan(&self) -> Plan {
         let nodes = [(1, "n1".to_owned())].into();
+        let mount = |path: &String| forebay_proto::v1::Mount {
+            path: path.clone(),
+            ..Default::default()
+        };
+        let report = forebay_proto::v1::ReportResponse {
+            mounts: self.usage.keys().map(mount).collect(),
+            usage: self.usage.values().cloned().collect(),
+            ..Default::default()
+        };
+        let problems = [self.faults.clone(), health::problems(&report)].concat();
         plan(&Observed {
             dataset: &self.dataset,
             cluster: self.cluster.as_ref(),
@@ -176,7 +187,7 @@ impl Case {
                 Some(table) => Masters::Leading {
                     table,
                     workers: self.workers,
-                    faults: &self.faults,
+                    problems: &problems,
                     usage: &self.usage,
                     nodes: &nodes,
                     has_loss: self.has_loss,

@@ -16,6 +16,7 @@ use crate::plan::{
 };
 use forebay_client::Error as CallError;
 use forebay_crds::{CacheCluster, Dataset};
+use forebay_health::{Object, Problem};
 use forebay_proto::v1::{VolumeJob, volume_job::Kind};
 use forebay_types::Code;
 use k8s_openapi::api::{
@@ -183,6 +184,17 @@ pub fn wrong_class(class: &StorageClass) -> Option<Note> {
         warning: true,
         reason: Reason::InvalidStorageClass,
         message,
+    })
+}
+
+/// The most serious problem of the claim that has a volume.
+pub fn problem(volume: &PersistentVolume, problems: &[Problem]) -> Option<Note> {
+    let object = Object::Claim(volume::path(volume)?);
+    let problem = problems.iter().find(|it| it.object == object)?;
+    Some(Note {
+        warning: true,
+        reason: problem.reason.into(),
+        message: problem.message(),
     })
 }
 
