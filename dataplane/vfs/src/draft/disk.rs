@@ -69,7 +69,7 @@ pub(super) fn failed(what: &str, error: &io::Error) -> Error {
     Error::new(code, text)
 }
 
-pub(super) fn stopping() -> Error {
+pub(crate) fn stopping() -> Error {
     Error::new(Code::Unavailable, "this process is stopping")
 }
 

@@ -34,6 +34,7 @@ pub use context::{DraftId, Observer, Place};
 pub(crate) use directory_times::DirectoryTimes;
 pub use dirty::Durability;
 pub use disk::now_ns;
+pub(crate) use disk::stopping;
 pub(crate) use file::Draft;
 pub(crate) use file_locks::{FileLocks, LOCAL, Step, guards_memory, nameless};
 pub(crate) use guard::{Changing, Turn, Turns, in_turns};

@@ -1,6 +1,6 @@
 //! The write leases of a volume: it has one for each directory with drafts (`docs/internals/writing.md`).
 
-use crate::draft::{DraftId, now_ns};
+use crate::draft::{Draft, DraftId, now_ns};
 use forebay_proto::v1::LeaseRequest;
 use forebay_types::Ino;
 use parking_lot::Mutex;
@@ -8,12 +8,14 @@ use siphasher::sip::SipHasher13;
 use std::{
     collections::{BTreeMap, BTreeSet},
     hash::{BuildHasher as _, RandomState},
+    sync::Arc,
     time::Duration,
 };
 use tokio::{
     sync::{Notify, watch},
     time::Instant,
 };
+use tokio_util::sync::CancellationToken;
 
 /// How long a lease outlasts the last new file of its directory. More files will probably follow.
 const LINGER: Duration = Duration::from_secs(1);
@@ -22,8 +24,8 @@ pub(super) struct Holder {
     pub(super) id: u64,
     /// It has asked for a lease.
     pub(super) asked: Notify,
-    /// The drafts that a rename of this volume keeps from being uploaded.
-    pub(super) parked: Mutex<BTreeSet<DraftId>>,
+    /// The drafts whose turns a rename of this volume has, each with the ends of the recalls that rely on that.
+    parked: Mutex<BTreeMap<DraftId, Vec<CancellationToken>>>,
     requests: watch::Sender<Requests>,
 }
 
@@ -40,9 +42,6 @@ pub(super) struct Asking<'a> {
     holder: &'a Holder,
     serial: u64,
 }
-
-/// Its drafts are [`Holder::parked`] while it lives.
-pub(super) struct Parked<'a>(&'a Holder, BTreeSet<DraftId>);
 
 impl Holder {
     /// `None`: it has no successor.
@@ -105,9 +104,25 @@ impl Holder {
             .await;
     }
 
-    pub(super) fn park(&self, drafts: BTreeSet<DraftId>) -> Parked<'_> {
-        self.parked.lock().extend(&drafts);
-        Parked(self, drafts)
+    /// Runs a rename that has the turns of the drafts. It has to keep them until the returned recalls have ended.
+    pub(super) async fn parking<T>(
+        &self,
+        drafts: &[Arc<Draft>],
+        rename: impl Future<Output = T>,
+    ) -> (T, Vec<CancellationToken>) {
+        let ids = || drafts.iter().map(|draft| draft.id);
+        self.parked.lock().extend(ids().map(|id| (id, Vec::new())));
+        let renamed = rename.await;
+        let mut parked = self.parked.lock();
+        let recalls = ids().filter_map(|id| parked.remove(&id)).flatten();
+        (renamed, recalls.collect())
+    }
+
+    /// Whether a rename has the turn of a draft. Then it keeps it until the recall has `ended`.
+    pub(super) fn keep_parked(&self, draft: DraftId, ended: &CancellationToken) -> bool {
+        let mut parked = self.parked.lock();
+        let recalls = parked.get_mut(&draft);
+        recalls.map(|recalls| recalls.push(ended.clone())).is_some()
     }
 }
 
@@ -131,12 +146,6 @@ impl Drop for Asking<'_> {
         self.holder.requests.send_modify(|requests| {
             requests.open.remove(&self.serial);
         });
-    }
-}
-
-impl Drop for Parked<'_> {
-    fn drop(&mut self) {
-        self.0.parked.lock().retain(|id| !self.1.contains(id));
     }
 }
 

@@ -5,7 +5,6 @@ use crate::draft::{Draft, in_turns};
 use forebay_client::{Result, call::after_renames};
 use forebay_proto::v1::{HoldRequest, Recall, RecallState};
 use forebay_types::{FileRef, Ino, Name};
-use futures::future::{join, join_all};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -134,25 +133,18 @@ impl Volume {
                 .iter()
                 .any(|draft| draft.writers() > 0 || draft.is_dirty()),
         };
-        let (parked, drafts): (Vec<_>, Vec<_>) = drafts
-            .iter()
-            .filter(|_| !ended.is_cancelled())
-            .partition(|draft| self.holder.parked.lock().contains(&draft.id));
-        let (volume, ended) = (&self, &ended);
-        let stand_still = in_turns(drafts, |turns| async move {
+        // A rename of this volume may be waiting for this recall, so the turns that it has cannot be awaited.
+        let is_free = |draft: &&Arc<Draft>| {
+            !ended.is_cancelled() && !self.holder.keep_parked(draft.id, &ended)
+        };
+        let free = drafts.iter().filter(is_free).collect();
+        let stand_still = in_turns(free, |turns| async move {
             // The volume may have ended.
             let _ = answers.send(answer).await;
             ended.cancelled().await;
-            volume.follow_moves(&turns).await;
+            self.follow_moves(&turns).await;
         });
-        // The rename that has their turns may be waiting for this one, or may end first.
-        let go_on_standing = parked.into_iter().map(|draft| {
-            in_turns(vec![draft], |turns| async move {
-                ended.cancelled().await;
-                volume.follow_moves(&turns).await;
-            })
-        });
-        join(stand_still, join_all(go_on_standing)).await;
+        stand_still.await;
     }
 
     /// Follows the renames that a leader has made without knowing of the leases.

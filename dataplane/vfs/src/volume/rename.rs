@@ -5,12 +5,16 @@ use super::{
     publishing::PARALLEL,
     shared::Volume,
 };
-use crate::draft::{DraftId, Place, Turn, Turns, in_turns};
+use crate::{
+    draft::{DraftId, Place, Turn, Turns, in_turns, stopping},
+    user::{as_user, user},
+};
 use forebay_client::Result;
 use forebay_proto::v1::Seen;
 use forebay_types::{Attr, FileKind, Ino, Op};
 use futures::{StreamExt as _, TryStreamExt as _, future::OptionFuture, stream};
 use std::slice;
+use tokio::sync::oneshot;
 
 /// Gives a draft the name that the masters have given its file. They return no attributes in a scratch mount.
 async fn arrive(draft: &Turn<'_>, to: &Place, renamed: Option<Attr>) -> Result<()> {
@@ -147,8 +151,9 @@ impl Volume {
     async fn rename_directory(&self, dirs: &[Ino], rename: Op, dir: Ino) -> Result<()> {
         self.gather_strays(dir, None).await?;
         let (mount, prefix) = self.vfs().keys_in(dir).await?;
-        let all_below = || {
-            let mut below = self.drafts.all();
+        let volume = self.clone();
+        let all_below = move || {
+            let mut below = volume.drafts.all();
             // The keys of scratch files do not depend on their directories.
             below.retain(|draft| {
                 let key = draft.key().filter(|_| !draft.is_scratch());
@@ -162,25 +167,32 @@ impl Volume {
             .map(|draft| async move { self.commit_now(&draft).await })
             .buffer_unordered(PARALLEL);
         committed.try_collect::<()>().await?;
-        let parked = below.iter().map(|draft| draft.id).collect();
-        let rename = in_turns(below.iter().collect(), |turns| async move {
-            let _parked = self.holder.park(parked);
-            let renamed = self.apply_in(dirs, rename).await;
-            if renamed.is_err() {
-                // Another node may have been faster.
-                for draft in turns.all() {
-                    draft.suspect_move();
+        let (volume, dirs) = (self.clone(), dirs.to_vec());
+        let (answer, answered) = oneshot::channel();
+        // It outlasts the call: an upload that got a turn before the next rename has ended would use the old key.
+        tokio::spawn(as_user(user(), async move {
+            let below = &below;
+            let rename = in_turns(below.iter().collect(), |turns| async move {
+                let rename = async {
+                    volume.apply_in(&dirs, rename).await?;
+                    // The recall has paused the writers that came meanwhile, but not the readers.
+                    for draft in all_below() {
+                        draft.suspect_move();
+                    }
+                    volume.follow_moves(&turns).await;
+                    Result::Ok(())
+                };
+                let (renamed, recalls) = volume.holder.parking(below, rename).await;
+                // The caller may have been killed.
+                let _ = answer.send(renamed);
+                for recall in recalls {
+                    recall.cancelled().await;
                 }
-            }
-            renamed?;
-            // The recall has paused the writers that came meanwhile, but not the readers.
-            for draft in all_below() {
-                draft.suspect_move();
-            }
-            self.follow_moves(&turns).await;
-            Ok(())
-        });
-        rename.await
+                volume.follow_moves(&turns).await;
+            });
+            rename.await;
+        }));
+        answered.await.map_err(|_| stopping())?
     }
 
     /// Gives drafts the keys that they have when the under store has followed a rename. If that fails, their next uploads do.
