@@ -14,15 +14,23 @@ from testbed import REPOSITORY
 MONITORING = REPOSITORY / "manifests/components/monitoring"
 RULES = yaml.safe_load((MONITORING / "alerts.yaml").read_text())["spec"]
 ALERTS = {rule["alert"]: rule for rule in RULES["groups"][0]["rules"]}
+PROBLEMS = "forebay_master_problems"
+
+
+def problem(reason):
+    return f'{PROBLEMS}{{reason="{reason}"}}', "1+0x30"
+
+
 # The course of a metric that must fire each alert, minute by minute.
 FAULTS = {
-    "ForebayUploadsFailing": ("forebay_worker_dirty_failed_files", "1+0x30"),
+    "ForebayUploadsFailing": problem("UploadsFailing"),
     "ForebayDirtyFilesTooOld": ("forebay_worker_dirty_age_seconds", "600+60x30"),
     "ForebayNoLeader": ("forebay_master_raft_is_leader", "1 stale"),
     "ForebayWorkerMissing": ("forebay_master_workers_live", "1+0x30"),
-    "ForebayTierFaulty": ("forebay_worker_tier_faulty", "1+0x30"),
-    "ForebayStoreUnreachable": ("forebay_master_stores_unreachable", "1+0x30"),
-    "ForebayEventsLate": ("forebay_master_events_healthy", "0+0x30"),
+    "ForebayTierFaulty": problem("TierFailed"),
+    "ForebayStoreUnreachable": problem("AccessDenied"),
+    "ForebayEventsLate": problem("EventsFailing"),
+    "ForebayProblem": problem("CallsHanging"),
     "ForebayCorruptPages": ("forebay_worker_corrupt_pages_total", "0 1+0x30"),
     "ForebayBackupLate": ("forebay_operator_backup_due", "1+0x30"),
 }
@@ -96,8 +104,10 @@ def test_an_alert_fires_on_its_fault_alone(query, tmp_path, alert):
     names = {
         name for rule in ALERTS.values() for name in re.findall(r"forebay_\w+|\bup\b", rule["expr"])
     }
-    courses, series = dict([("forebay_master_events_healthy", "1+0x30"), FAULTS[alert]]), []
-    for name in names:
+    faulty, course = FAULTS[alert]
+    courses = {faulty: course}
+    series = [{"series": faulty, "values": course}] if faulty.startswith(PROBLEMS) else []
+    for name in names - {PROBLEMS}:
         # No operator runs here. The scenario "backups" reads its metric.
         if name.startswith("forebay_operator_"):
             series.append({"series": name, "values": courses.get(name, "0+0x30")})

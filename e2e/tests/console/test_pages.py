@@ -4,7 +4,7 @@ import os
 import shutil
 from contextlib import closing
 from http.client import HTTPConnection
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 import pytest
 from api import fetch
@@ -12,12 +12,15 @@ from daemons import until
 from playwright.sync_api import expect, sync_playwright
 
 FILE = "/warehouse/orders/part-000.parquet"
-COMMON = ["", "datasets", "workers", "jobs", "usage", "search?q=*.parquet"]
+COMMON = ["", "datasets", "workers", "masters", "jobs", "usage", "search?q=*.parquet"]
 PAGES = {
     "busy": [*COMMON, "dataset?path=/warehouse", "files?path=/imagenet", f"explain?path={FILE}"],
     "empty": [*COMMON, "dataset?path=/nothing", "files?path=/nothing"],
 }
-LOOKS = {"light": ("light", 1280), "dark": ("dark", 1280), "phone": ("light", 375)}
+LOOKS = {"light": ("light", 1280), "dark": ("dark", 1000), "phone": ("light", 320)}
+CUT_OFF = """[...document.querySelectorAll("header *, main *")]
+    .filter(it => !it.closest("svg") && it.getBoundingClientRect().right > innerWidth - 8)
+    .map(it => it.textContent)"""
 
 expect.set_options(timeout=60_000)
 
@@ -54,6 +57,7 @@ def test_every_page_fits_its_screen(request, page, cluster, look):
             path=f"{os.environ['SCREENSHOTS']}/{cluster}-{look}-{name}.png", full_page=True
         )
         assert page.evaluate("document.documentElement.scrollWidth") <= width, route
+        assert page.evaluate(CUT_OFF) == [], route
         red = page.evaluate(r"+getComputedStyle(document.body).color.match(/\d+/)")
         assert (red > 128) == (scheme == "dark")
 
@@ -109,6 +113,21 @@ def test_a_long_directory_is_paged(page, busy):
     expect(page.locator("tbody tr")).to_have_count(100)
     page.get_by_role("link", name="Next").click()
     expect(page.locator("tbody tr")).to_have_count(20)
+    page.get_by_role("link", name="Previous").click()
+    expect(page.locator("tbody tr")).to_have_count(100)
+
+
+def test_search_takes_what_people_type(page, busy):
+    for typed in "PART-001", "s3://lake/warehouse/orders/part-001.parquet", " ?#":
+        page.goto(f"{busy.url}search?q={quote(typed)}")
+        expect(page.locator("tbody tr")).to_have_count(1)
+
+
+def test_a_wrong_size_is_shown_with_its_form(browser, busy):
+    with browser.new_page() as page:
+        page.goto(f"{busy.url}search?q=part&min_size=large")
+        expect(page.get_by_role("alert")).to_contain_text("such as 10MiB")
+        expect(page.get_by_label("Minimum size")).to_have_value("large")
 
 
 def test_the_page_opens_at_the_given_path(page, busy):

@@ -18,6 +18,7 @@ mod first_touch;
 mod fsx;
 mod full_disk;
 mod gateway;
+mod health;
 mod installed;
 mod killed;
 mod links;

@@ -8,11 +8,11 @@ spec:
   - name: forebay
     rules:
     - alert: ForebayUploadsFailing
-      expr: forebay_worker_dirty_failed_files > 0
+      expr: forebay_master_problems{reason="UploadsFailing"}
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: A worker cannot upload files that pods have written.
+        summary: Files that pods have written cannot be uploaded.
         description: The condition Degraded of the Dataset has the error; see kubectl get datasets -A.
         runbook: docs/operate/troubleshooting.md#forebayuploadsfailing
     - alert: ForebayDirtyFilesTooOld
@@ -31,37 +31,45 @@ spec:
         description: Only cached files can be opened. Check that most of its masters run and reach each other.
         runbook: docs/operate/troubleshooting.md#forebaynoleader
     - alert: ForebayWorkerMissing
-      expr: count by (namespace, app_kubernetes_io_instance) (up{app_kubernetes_io_component="worker"}) > max by (namespace, app_kubernetes_io_instance) (forebay_master_workers_live and forebay_master_raft_is_leader == 1)
+      expr: forebay_master_problems{reason="WorkersDown"} or count by (namespace, app_kubernetes_io_instance) (up{app_kubernetes_io_component="worker"}) > max by (namespace, app_kubernetes_io_instance) (forebay_master_workers_live and forebay_master_raft_is_leader == 1)
       for: 10m
       labels: {severity: warning}
       annotations:
-        summary: A worker pod is not registered with its masters.
+        summary: A worker is down, or is not registered with its masters.
         description: Its files are fetched from the stores again. Check its node and its log.
         runbook: docs/operate/troubleshooting.md#forebayworkermissing
     - alert: ForebayTierFaulty
-      expr: forebay_worker_tier_faulty == 1
+      expr: forebay_master_problems{reason="TierFailed"}
       for: 5m
       labels: {severity: warning}
       annotations:
         summary: A cache tier is out of service, or its disk is too full.
-        description: The label dir names it. Free space on that disk, or replace it.
+        description: The label object names its worker. Free space on that disk, or replace it.
         runbook: docs/operate/troubleshooting.md#forebaytierfaulty
     - alert: ForebayStoreUnreachable
-      expr: forebay_master_stores_unreachable > 0 and forebay_master_raft_is_leader == 1
+      expr: forebay_master_problems{reason=~"StoreUnreachable|StoreNotFound|AccessDenied"}
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: An under store does not answer.
-        description: Only cached files can be read. The condition of the Dataset names the store; check its endpoint and the network.
+        summary: An under store cannot be read.
+        description: Only cached files can be read. The condition Degraded of the Dataset has the cause and the remedy.
         runbook: docs/operate/troubleshooting.md#forebaystoreunreachable
     - alert: ForebayEventsLate
-      expr: forebay_master_events_healthy == 0 or forebay_master_events_backlog > 1000
+      expr: forebay_master_problems{reason=~"EventsFailing|EventsMissed"} or forebay_master_events_backlog > 1000
       for: 15m
       labels: {severity: warning}
       annotations:
         summary: The events of a store do not arrive, or pile up.
         description: Changes show only after a listing. See status.events of the Dataset, and check its queue or webhook.
         runbook: docs/operate/troubleshooting.md#forebayeventslate
+    - alert: ForebayProblem
+      expr: forebay_master_problems{reason!~"UploadsFailing|WorkersDown|TierFailed|StoreUnreachable|StoreNotFound|AccessDenied|EventsFailing|EventsMissed|FilesLimited"}
+      for: 10m
+      labels: {severity: warning}
+      annotations:
+        summary: A CacheCluster has a problem that has no alert of its own.
+        description: The labels reason and object name it. The console has the cause and the remedy; see kubectl forebay ui.
+        runbook: docs/operate/troubleshooting.md#forebayproblem
     - alert: ForebayCorruptPages
       expr: increase(forebay_worker_corrupt_pages_total[1h]) > 0
       labels: {severity: warning}

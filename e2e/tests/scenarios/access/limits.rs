@@ -183,3 +183,76 @@ fn directories_count_as_files() {
     let created = ["a", "b", "c"].map(|name| scene.apply(&caller, mkdir(top, name)));
     assert_eq!(created, [Ok(()), Ok(()), Err(Code::QuotaExceeded)]);
 }
+
+/// The Dataset `/owner/homes` with a claim of each of the namespaces `a` and `b`, and a node that uses both.
+fn claims(limits: v1::Limits) -> (Scene, Master, MountId) {
+    let mut scene = Scene::new();
+    scene.change_policy(|policy| policy.limits = [("*".into(), limits)].into());
+    for claim in ["a/home", "b/home"] {
+        scene
+            .world
+            .put_bytes(&format!("owner/homes/{claim}/notes"), b"mine");
+        scene.add_ticket("n", &format!("/owner/homes/{claim}"), true);
+    }
+    let mount = scene.mount("/owner/homes", &[("quota", "a/home=1GiB,b/home=1GiB")]);
+    let caller = scene.connect(node("n"));
+    (scene, caller, mount.unwrap())
+}
+
+#[test]
+fn the_files_of_a_claim_count_against_its_own_namespace() {
+    let (scene, caller, homes) = claims(v1::Limits {
+        files: Some(10),
+        ..Default::default()
+    });
+    let [a, b] = ["a", "b"].map(|it| {
+        scene
+            .resolve(&caller, &format!("/owner/homes/{it}/home"))
+            .unwrap()
+    });
+    eventually("the claims are known", PATIENCE, || {
+        scene.resolve(&caller, "/owner/homes/b/home/notes").unwrap();
+        scene.usage(homes).claims["/owner/homes/b/home"].files == 1
+    });
+    let mut names = (0..).map(|n: u32| &*n.to_string().leak());
+    eventually("b reaches its limit", PATIENCE, || {
+        scene.apply(&caller, mkdir(b, names.next().unwrap())) == Err(Code::QuotaExceeded)
+    });
+    assert_eq!(scene.apply(&caller, mkdir(a, "new")), Ok(()));
+    let usage = scene.usage(homes);
+    let reached = usage
+        .claims
+        .values()
+        .chain([&usage])
+        .map(|it| it.at_file_limit);
+    assert_eq!(reached.collect::<Vec<_>>(), [false, true, false]);
+}
+
+#[test]
+fn the_cached_files_of_a_claim_count_against_its_own_namespace() {
+    let (mut scene, caller, homes) = claims(v1::Limits {
+        cache: Some(8 * MIB),
+        ..Default::default()
+    });
+    let paths = ["a/home/large".to_owned()]
+        .into_iter()
+        .chain((0..24).map(|n| format!("b/home/{n}")));
+    let paths: Vec<_> = paths.map(|path| format!("/owner/homes/{path}")).collect();
+    for (path, n) in paths.iter().zip(0..) {
+        scene
+            .world
+            .put(&path[1..], n, if n == 0 { 6 * MIB } else { MIB });
+    }
+    let worker = scene.start_worker("n");
+    for path in &paths {
+        scene
+            .read(node("n"), &worker, &scene.open(&caller, path).unwrap())
+            .unwrap();
+    }
+    eventually("only b is at its limit", PATIENCE, || {
+        let claims = scene.usage(homes).claims;
+        let [a, b] = ["a", "b"].map(|it| &claims[&format!("/owner/homes/{it}/home")]);
+        (a.cached_bytes, a.at_cache_limit, b.at_cache_limit) == (6 * MIB, false, true)
+            && (MIB..=8 * MIB).contains(&b.cached_bytes)
+    });
+}
