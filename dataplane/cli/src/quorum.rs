@@ -67,7 +67,7 @@ async fn add(master: &Master, address: &Address) -> Result<(), Failure> {
 }
 
 /// The members as the leader sees them.
-pub(crate) async fn leader_view(master: &Master) -> Result<QuorumResponse, Failure> {
+pub(crate) async fn leader_view(master: &Master) -> forebay_client::Result<QuorumResponse> {
     let ask = || {
         let mut admin = master.admin();
         async move { admin.quorum(QuorumRequest { of_leader: true }).await }

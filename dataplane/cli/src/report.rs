@@ -10,17 +10,26 @@ use forebay_proto::v1::{
     BackgroundRename, EventStatus, Mount, MountUsage, ReportResponse, WorkerCounters,
 };
 use forebay_rpc::Dialer;
-use forebay_types::mount_option::COMMIT;
+use forebay_types::{Code, mount_option::COMMIT};
 
 pub(crate) async fn run(dialer: &Dialer, args: ReportArgs) -> Result<(), Failure> {
     let target = Target::find(dialer, args.cluster.master.as_ref(), &args.path)?;
-    let report = target.master.report().await?;
+    let report = match target.master.report().await {
+        Err(error) if error.code == Code::NotLeader => return Err(Failure::run(no_leader())),
+        report => report?,
+    };
     if args.cluster.json {
         println!("{}", json(&report));
     } else {
         print(&report);
     }
     Ok(())
+}
+
+/// What to say if masters answer, but none leads.
+pub(crate) fn no_leader() -> String {
+    let problem = forebay_health::no_leader();
+    format!("{}: {}", problem.reason, problem.message())
 }
 
 /// Counters of all workers.

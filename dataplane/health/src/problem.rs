@@ -107,10 +107,15 @@ impl Problem {
         cause: impl AsRef<str>,
         remedy: &str,
     ) -> Problem {
+        // The error of a store may end with it.
+        let cause = cause
+            .as_ref()
+            .trim_end_matches(remedy)
+            .trim_end_matches([';', ':', ' ']);
         Problem {
             reason,
             object,
-            cause: shown(cause.as_ref().as_bytes()),
+            cause: shown(cause.as_bytes()),
             remedy: shown(remedy.as_bytes()),
         }
     }

@@ -127,8 +127,16 @@ impl Mounts {
                 .await?;
             }
         }
-        for Opened { spec, store, .. } in opened {
+        for Opened {
+            spec,
+            store,
+            reachable,
+        } in opened
+        {
             self.keep(&spec, store)?;
+            if let Some((id, _)) = self.at(&spec.path).filter(|_| !reachable) {
+                self.suspect(id);
+            }
         }
         self.record_services(journal).await?;
         Ok(delayed)

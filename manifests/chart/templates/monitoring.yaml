@@ -214,8 +214,8 @@ spec:
         description: The condition Degraded of the Dataset has the error; see kubectl
           get datasets -A.
         runbook: docs/operate/troubleshooting.md#forebayuploadsfailing
-        summary: A worker cannot upload files that pods have written.
-      expr: forebay_worker_dirty_failed_files > 0
+        summary: Files that pods have written cannot be uploaded.
+      expr: forebay_master_problems{reason="UploadsFailing"}
       for: 5m
       labels:
         severity: warning
@@ -243,30 +243,31 @@ spec:
         description: Its files are fetched from the stores again. Check its node and
           its log.
         runbook: docs/operate/troubleshooting.md#forebayworkermissing
-        summary: A worker pod is not registered with its masters.
-      expr: count by (namespace, app_kubernetes_io_instance) (up{app_kubernetes_io_component="worker"})
-        > max by (namespace, app_kubernetes_io_instance) (forebay_master_workers_live
-        and forebay_master_raft_is_leader == 1)
+        summary: A worker is down, or is not registered with its masters.
+      expr: forebay_master_problems{reason="WorkersDown"} or count by (namespace,
+        app_kubernetes_io_instance) (up{app_kubernetes_io_component="worker"}) > max
+        by (namespace, app_kubernetes_io_instance) (forebay_master_workers_live and
+        forebay_master_raft_is_leader == 1)
       for: 10m
       labels:
         severity: warning
     - alert: ForebayTierFaulty
       annotations:
-        description: The label dir names it. Free space on that disk, or replace it.
+        description: The label object names its worker. Free space on that disk, or
+          replace it.
         runbook: docs/operate/troubleshooting.md#forebaytierfaulty
         summary: A cache tier is out of service, or its disk is too full.
-      expr: forebay_worker_tier_faulty == 1
+      expr: forebay_master_problems{reason="TierFailed"}
       for: 5m
       labels:
         severity: warning
     - alert: ForebayStoreUnreachable
       annotations:
-        description: Only cached files can be read. The condition of the Dataset names
-          the store; check its endpoint and the network.
+        description: Only cached files can be read. The condition Degraded of the
+          Dataset has the cause and the remedy.
         runbook: docs/operate/troubleshooting.md#forebaystoreunreachable
-        summary: An under store does not answer.
-      expr: forebay_master_stores_unreachable > 0 and forebay_master_raft_is_leader
-        == 1
+        summary: An under store cannot be read.
+      expr: forebay_master_problems{reason=~"StoreUnreachable|StoreNotFound|AccessDenied"}
       for: 5m
       labels:
         severity: warning
@@ -276,9 +277,19 @@ spec:
           and check its queue or webhook.
         runbook: docs/operate/troubleshooting.md#forebayeventslate
         summary: The events of a store do not arrive, or pile up.
-      expr: forebay_master_events_healthy == 0 or forebay_master_events_backlog >
-        1000
+      expr: forebay_master_problems{reason=~"EventsFailing|EventsMissed"} or forebay_master_events_backlog
+        > 1000
       for: 15m
+      labels:
+        severity: warning
+    - alert: ForebayProblem
+      annotations:
+        description: The labels reason and object name it. The console has the cause
+          and the remedy; see kubectl forebay ui.
+        runbook: docs/operate/troubleshooting.md#forebayproblem
+        summary: A CacheCluster has a problem that has no alert of its own.
+      expr: forebay_master_problems{reason!~"UploadsFailing|WorkersDown|TierFailed|StoreUnreachable|StoreNotFound|AccessDenied|EventsFailing|EventsMissed|FilesLimited"}
+      for: 10m
       labels:
         severity: warning
     - alert: ForebayCorruptPages

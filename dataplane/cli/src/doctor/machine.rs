@@ -4,6 +4,7 @@ use super::{Finding, Verdict, finding, has_passthrough, mounts};
 use crate::{args::DoctorArgs, default_dir, failure::Failure, mount_arg, output, quorum};
 use forebay_client::Master;
 use forebay_rpc::Dialer;
+use forebay_types::Code;
 use forebay_types::MountSpec;
 use forebay_ufs::Depth;
 use futures::{TryStreamExt, future::ready};
@@ -176,9 +177,11 @@ async fn masters(master: &Master) -> Finding {
             let text = format!("{} masters, the leader is {leader}", quorum.members.len());
             finding("masters", Verdict::Ok, text)
         }
-        Ok(Err(error)) => finding("masters", Verdict::Problem, error.to_string()),
-        Err(_) => {
-            let text = format!("no leader at {addresses}: more than half of the masters must run");
+        Ok(Err(error)) if error.code != Code::NotLeader => {
+            finding("masters", Verdict::Problem, error.to_string())
+        }
+        _ => {
+            let text = format!("{} (at {addresses})", crate::report::no_leader());
             finding("masters", Verdict::Problem, text)
         }
     }

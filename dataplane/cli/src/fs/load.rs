@@ -91,7 +91,7 @@ async fn load(
         }
     }
     view.finish();
-    summary(&last, started.elapsed(), json);
+    summary(&last, started.elapsed(), args.metadata_only, json);
     if !last.finished {
         return Err(Failure::run(
             "the master ended the job early; run the same command again to continue",
@@ -145,7 +145,7 @@ fn is_transient(ended: &Result<Option<JobProgress>, Status>) -> bool {
     }
 }
 
-fn summary(done: &JobProgress, took: Duration, json: bool) {
+fn summary(done: &JobProgress, took: Duration, metadata_only: bool, json: bool) {
     let seconds = took.as_secs_f64().max(1e-3);
     let fetched = done.files_done - done.files_cached_before.min(done.files_done);
     if json {
@@ -155,6 +155,12 @@ fn summary(done: &JobProgress, took: Duration, json: bool) {
             "seconds": seconds,
         });
         println!("{line}");
+    } else if metadata_only {
+        let size = output::size(done.bytes_done);
+        println!(
+            "listed {} files, {size} in {seconds:.1} s; {} failed",
+            done.files_done, done.files_failed
+        );
     } else {
         println!(
             "{} files, {} in {seconds:.1} s ({:.0} files/s, {}/s); \

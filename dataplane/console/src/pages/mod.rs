@@ -38,6 +38,10 @@ pub(crate) fn refusal(status: StatusCode, message: &str) -> Markup {
 
 /// The tiles and charts of the last hour, after a tile about the cache.
 fn last_hour(cached: &Markup, history: &[Minute]) -> Markup {
+    // The masters have not answered, or have nothing to count yet.
+    if history.is_empty() {
+        return html! {};
+    }
     let hour: Traffic = history.iter().map(|minute| minute.traffic).sum();
     let minutes = history
         .iter()
@@ -214,7 +218,9 @@ pub(crate) fn search(view: &Files, query: &Query) -> Markup {
         (_, false) => "No match among these names.",
     };
     let body = html! {
-        p.note { (count(view.entries.len() as u64)) " found among " (count(view.scanned)) " names, without a request to a store." }
+        p.note { (count(view.entries.len() as u64)) " found"
+            @if view.cursor.is_empty() { " among " (count(view.scanned)) " names" } @else { " so far" }
+            ", without a request to a store." }
         @if view.unlisted > 0 {
             p.advice {
                 "Files may be missing. Directories that were never listed: " (count(view.unlisted)) ". Listing them costs at least "

@@ -80,6 +80,9 @@ impl Ledger {
         let (workers, rows) = (self.context.fleet.workers(), self.mounts.rows());
         let (mut traffic, usage) = (workers.take_traffic(), workers.usage(Instant::now()));
         self.mounts.requests.take(|mount, new| {
+            if new.retried > 0 {
+                self.mounts.suspect(mount);
+            }
             self.spending.lock().add(mount, [new.list, new.stat]);
             *traffic.entry((mount, None)).or_default() += Traffic {
                 bytes_from_store: new.bytes,

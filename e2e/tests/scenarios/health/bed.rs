@@ -33,7 +33,7 @@ impl Bed {
         let world = World::new();
         let store = world.dir.path().join("store");
         std::fs::create_dir(&store).unwrap();
-        let command = if args.contains("s3://") {
+        let command = if args.contains("s3://") && !args.contains("endpoint=") {
             world.with_store("playground")
         } else {
             Forebay::new("playground").unwrap()

@@ -286,8 +286,21 @@ fn the_console_answers_without_a_quorum_and_recovers() {
     let killed =
         [true, false].map(|is_leader| bed.kill("master", |it| it.leader == Some(is_leader)));
     bed.await_at("console", "NoLeader", true);
+    bed.await_at("doctor", "NoLeader", true);
     for master in &killed {
         bed.restart(master);
     }
     bed.await_at("console", r#""total":0"#, true);
+}
+
+#[test]
+fn a_store_that_is_down_from_the_start_is_a_problem() {
+    let port = TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap();
+    let bed = Bed::start(&format!(
+        "--masters=3 -o endpoint=http://{port} -o anonymous=true s3://data"
+    ));
+    bed.await_everywhere("StoreUnreachable", true);
 }

@@ -232,6 +232,9 @@ impl Listings {
                 self.context.metrics.listing_failures.inc();
                 tracing::warn!(inode = dir.0, %error, "cannot list a directory");
                 self.failures.record(dir, error);
+                if let Some(mount) = self.context.dir_state(dir).ok().and_then(|it| it.mount) {
+                    self.context.mounts.suspect(mount);
+                }
             }
         }
         result
