@@ -1,8 +1,15 @@
 //! The store stops accepting the key of a mount whose files are cached.
 
 use crate::world::{World, eventually};
-use forebay_testkit::s3::{Effect, Fault, Op};
-use std::{fs, io::ErrorKind, time::Duration};
+use forebay_testkit::{
+    process::Playground,
+    s3::{Effect, Fault, Op},
+};
+use std::{
+    fs,
+    io::ErrorKind,
+    time::{Duration, Instant},
+};
 
 #[test]
 fn a_denial_ends_the_reading_of_cached_files_and_an_expiry_does_not() {
@@ -33,4 +40,34 @@ fn a_denial_ends_the_reading_of_cached_files_and_an_expiry_does_not() {
     assert!(fs::read(denied.at("private")).is_err());
     denial.lift();
     assert_eq!(fs::read(denied.at("private")).unwrap(), b"secret");
+}
+
+#[test]
+fn the_store_is_not_asked_whether_a_file_may_be_read_that_it_does_not_have_yet() {
+    let world = World::new();
+    let command = world
+        .with_store("playground")
+        .arg(world.dir.path().join("cluster"));
+    let args = [
+        "--workers=2",
+        "--mounts=2",
+        "--option=write=back",
+        "s3://data",
+    ];
+    let cluster = Playground::start(command.args(args)).unwrap();
+    let _uploads = world
+        .server
+        .inject(Fault::new(Effect::InternalError).on(Op::Put));
+    // MinIO denies a key that is no path.
+    let _reads = world
+        .server
+        .inject(Fault::new(Effect::AccessDenied).on(Op::Get));
+    let [here, there] = [0, 1].map(|n| cluster.mount_points()[n].join("held"));
+    fs::write(here, "content").unwrap();
+    // A mount is probed once a minute.
+    let written = Instant::now();
+    eventually("a probe was due", Duration::from_mins(2), || {
+        assert_eq!(fs::read(&there).unwrap(), b"content");
+        written.elapsed() > Duration::from_secs(65)
+    });
 }

@@ -54,6 +54,14 @@ impl Sync {
         let mut last = probes.lock().await;
         let left = interval.saturating_sub(last.at.elapsed());
         let before = last.denial.clone();
+        if file.scratch_content().is_some() {
+            // A worker holds it. The store has no such key, and some refuse to be asked for it.
+            return Ok(Readable::For(if before.is_none() {
+                left
+            } else {
+                Duration::ZERO
+            }));
+        }
         if left.is_zero() {
             last.denial = self.denial(&file, before).await;
             last.at = Instant::now();
