@@ -78,6 +78,9 @@ pub struct Wanted {
     pub before: Option<Before>,
 }
 
+/// The options that, with the URI, say which stores a mount shows.
+pub(super) const STORE_OPTIONS: [&str; 3] = [SECONDARY, "endpoint", "account"];
+
 impl Wanted {
     /// A mount of the Dataset with the directory `root`.
     pub fn new(root: &str, mount: &Mount, credentials: Option<Sealed>) -> Wanted {
@@ -110,7 +113,7 @@ impl Wanted {
 
     fn has_stores_of(&self, row: &Row) -> bool {
         let is_same = |option: &&str| self.options.get(*option) == row.options.get(*option);
-        self.uri == row.uri && [SECONDARY, "endpoint", "account"].iter().all(is_same)
+        self.uri == row.uri && STORE_OPTIONS.iter().all(is_same)
     }
 
     /// A restored backup may have an earlier one.

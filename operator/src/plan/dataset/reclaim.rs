@@ -3,13 +3,45 @@
 use super::{
     Observed, Plan, UserVolume,
     claim::{self, VolumeAndClaim},
+    mount::STORE_OPTIONS,
     volume,
 };
-use forebay_crds::CacheCluster;
+use crate::plan::name::hash;
+use forebay_crds::{CacheCluster, Dataset};
 use forebay_proto::v1::volume_job::Kind;
 use forebay_types::policy::is_within;
 use k8s_openapi::api::core::v1::PersistentVolume;
-use kube::api::ObjectMeta;
+use kube::{ResourceExt as _, api::ObjectMeta};
+use std::collections::BTreeSet;
+
+/// The annotation of a volume with a hash of the stores in which its directory was found empty.
+const STORES: &str = "forebay.io/stores";
+
+/// Identifies the stores that show files in a directory of a Dataset.
+fn stores_at(dataset: &Dataset, directory: &str) -> String {
+    let directory = format!("/{directory}");
+    let mut stores = BTreeSet::new();
+    for mount in &dataset.spec.mounts {
+        let (path, directory) = (mount.path.as_bytes(), directory.as_bytes());
+        if is_within(directory, path) || is_within(path, directory) {
+            let options = mount.store_options();
+            let options = STORE_OPTIONS.map(|name| options.get(name).map_or("", String::as_str));
+            stores.insert(
+                [&mount.path, &mount.uri, &options.join("\n")]
+                    .map(String::as_str)
+                    .join("\n"),
+            );
+        }
+    }
+    hash(&Vec::from_iter(stores).join("\n"))
+}
+
+/// Records on a new volume in which stores its directory is. Others may have files there that its claim has not written.
+pub(super) fn note_stores(volume: &mut PersistentVolume, dataset: &Dataset) {
+    if let Some(stores) = volume::provisioned_directory(volume).map(|it| stores_at(dataset, it)) {
+        volume.annotations_mut().insert(STORES.to_owned(), stores);
+    }
+}
 
 pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     for UserVolume { volume, .. } in observed
@@ -39,7 +71,7 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
 }
 
 /// Files stay if the deletion of the Dataset or its CacheCluster began before that of the claim, because each waits for its
-/// claims. They also stay if another volume was provisioned with the same directory.
+/// claims. They also stay if another volume was provisioned with the same directory, or if that is in other stores by now.
 fn deletes_files(observed: &Observed<'_>, volume: &PersistentVolume) -> bool {
     let policy = volume
         .spec
@@ -68,7 +100,9 @@ fn deletes_files(observed: &Observed<'_>, volume: &PersistentVolume) -> bool {
         cluster.metadata.uid.as_deref() == volume::cluster(volume)
             && outlasts_claim(&cluster.metadata)
     };
+    let stores = volume.annotations().get(STORES);
     !is_shared
+        && stores.is_none_or(|stores| *stores == stores_at(observed.dataset, directory))
         && outlasts_claim(&observed.dataset.metadata)
         && observed.cluster.is_some_and(is_served)
 }

@@ -430,6 +430,16 @@ fn files_are_deleted_only_with_a_released_volume_that_says_so() {
         assert!(plan.reclaim.iter().map(|(job, _)| &job.path).eq(paths));
         assert_eq!(plan.volume.len(), volumes);
     }
+    // After an edit, the directory may have files that the claim has not written.
+    let mut noted = released.clone();
+    reclaim::note_stores(Arc::make_mut(&mut noted.volume), &Case::default().dataset);
+    let mut case = Case {
+        user_volumes: vec![noted],
+        ..Case::default()
+    };
+    assert_eq!(case.plan().reclaim.len(), 1);
+    case.dataset.spec.mounts[0].uri.push_str("/elsewhere");
+    assert_eq!(case.plan().reclaim.len(), 0);
     // The deletion of either says to delete the claims.
     for (minute, deletes_files) in [(19, false), (20, false), (21, true)] {
         let deleted = serde_json::from_value(json!(format!("1970-01-01T00:{minute}:00Z")));

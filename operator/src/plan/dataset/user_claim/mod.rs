@@ -6,7 +6,7 @@ use crate::plan::{
         UserVolume,
         claim::VolumeAction,
         clone::{self, Source},
-        quota,
+        quota, reclaim,
         rewrite::{self, Target, name_each_other},
         storage_class,
         volume::{self, Claimant, READ_ONLY},
@@ -320,7 +320,8 @@ pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
             };
         }
     }
-    let desired = volume::settled(desired, observed.volume);
+    let mut desired = volume::settled(desired, observed.volume);
+    reclaim::note_stores(&mut desired, dataset);
     if provisions
         && spec.data_source_ref.is_some()
         && observed.volume.is_none_or(volume::is_copying)
