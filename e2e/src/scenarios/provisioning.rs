@@ -49,6 +49,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
 
     audit(trial)?;
     expand(trial)?;
+    limits(trial)?;
 
     // What was written outlives the claim, and belongs to the next one of its name.
     delete_claim(trial, "run-1")?;
@@ -83,7 +84,7 @@ fn audit(trial: &Trial) -> anyhow::Result<()> {
         ("rename", format!("{directory}/old to {directory}/new")),
         ("delete", format!("{directory}/new")),
     ] {
-        let who = format!(r#"who="volume {volume} on node "#);
+        let who = format!(r#"who="user 1234 of volume {volume} on node "#);
         let what = format!(r#"action="{action}" object="{object}" outcome="done""#);
         let is_logged = log
             .lines()
@@ -91,6 +92,47 @@ fn audit(trial: &Trial) -> anyhow::Result<()> {
         ensure!(is_logged, "no line has {what}: {log}");
     }
     Ok(())
+}
+
+/// A claim counts against its own namespace, whose users see that.
+fn limits(trial: &Trial) -> anyhow::Result<()> {
+    let kubectl = &trial.kubectl;
+    let limit = |limits: &str| {
+        let patch = format!(r#"{{"spec": {{"limits": {limits}}}}}"#);
+        kubectl.run(&["patch", "cachecluster/pad", "--type=merge", "-p", &patch])
+    };
+    limit(r#"[{"namespace": "*", "files": 20}]"#)?;
+    let said = pod(
+        trial,
+        "run-2",
+        "n=0; while mkdir /data/d$n; do n=$((n + 1)); sleep 0.2; done",
+    )?;
+    ensure!(said.contains("uota exceeded"), "the pod says {said}");
+    kubectl.until(
+        "the claim has an event",
+        PATIENCE,
+        &["get", "events", "-n", TEAM],
+        |events| events.contains("namespace nlp has reached its limit of files"),
+    )?;
+    let owner = kubectl.run(&["get", "dataset/pad", "-o=jsonpath={.status.conditions}"])?;
+    ensure!(!owner.contains("LimitReached"), "the Dataset has {owner}");
+
+    let usage = kubectl.plugin(&["usage", "-n", TEAM])?;
+    let is_limit =
+        |line: &str| line.starts_with(TEAM) && line.contains("files") && line.ends_with("100 %");
+    ensure!(
+        usage.contains("nlp/run-2") && usage.lines().any(is_limit),
+        "the team sees {usage}"
+    );
+    let found = kubectl.plugin(&["find", "-n", TEAM, "run-1", "--type=f"])?;
+    ensure!(
+        found.starts_with("/default/pad/nlp/run-1/file\n"),
+        "it finds {found}"
+    );
+    let other = kubectl.plugin(&["find", "-n", TEAM, "/default/pad"])?;
+    ensure!(!other.contains("/default/pad/big"), "it finds {other}");
+    println!("{usage}");
+    limit("null").map(drop)
 }
 
 /// `reclaimPolicy: Delete` deletes only what a claim has written, and only while its cluster stays. Deletes that.

@@ -27,6 +27,7 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
             reason == "AccessDenied"
         })?;
     let said = begun.elapsed();
+    tell_a_pod(trial)?;
     trial.kubectl.apply(&secret("changing", bucket::PASSWORD))?;
     let begun = Instant::now();
     let limit = SOON + Duration::from_secs(5);
@@ -48,4 +49,33 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
         said.as_secs_f64(),
         mended.as_secs_f64()
     ))
+}
+
+/// A pod that cannot start gets the reason of its Dataset.
+fn tell_a_pod(trial: &Trial) -> anyhow::Result<()> {
+    let kubectl = &trial.kubectl;
+    kubectl.apply(
+        r"
+apiVersion: v1
+kind: Pod
+metadata: {name: early}
+spec:
+  terminationGracePeriodSeconds: 1
+  containers:
+  - name: reader
+    image: local/busybox:1
+    imagePullPolicy: IfNotPresent
+    volumeMounts: [{name: data, mountPath: /data}]
+  volumes: [{name: data, persistentVolumeClaim: {claimName: secret}}]
+",
+    )?;
+    let events = [
+        "get",
+        "events",
+        "--field-selector=involvedObject.name=early",
+    ];
+    kubectl.until("the pod is told", PATIENCE, &events, |events| {
+        events.contains("Dataset default/secret is not ready (AccessDenied)")
+    })?;
+    trial.delete("default", &["pod/early"])
 }

@@ -1,9 +1,10 @@
 //! `kubectl`, as a person uses it.
 
-use crate::process::Forebay;
+use crate::process::{Forebay, forebay};
 use anyhow::{Context, bail};
 use std::{
     io::Write,
+    os::unix::process::CommandExt as _,
     path::PathBuf,
     process::{Command, Stdio},
     time::{Duration, Instant},
@@ -42,6 +43,16 @@ impl Kubectl {
             doctor = doctor.env("KUBECONFIG", config);
         }
         Ok(String::from_utf8(doctor.run()?.stdout)?)
+    }
+
+    /// Runs `kubectl forebay`; what it printed, also to standard error.
+    pub fn plugin(&self, args: &[&str]) -> anyhow::Result<String> {
+        let mut plugin = Command::new(forebay()?);
+        plugin.arg0("kubectl-forebay").args(args);
+        let output = plugin
+            .envs(self.config.iter().map(|it| ("KUBECONFIG", it)))
+            .output()?;
+        Ok(String::from_utf8([output.stdout, output.stderr].concat())?)
     }
 
     /// Runs it; what it printed.
