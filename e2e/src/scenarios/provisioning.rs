@@ -131,7 +131,6 @@ fn limits(trial: &Trial) -> anyhow::Result<()> {
     );
     let other = kubectl.plugin(&["find", "-n", TEAM, "/default/pad"])?;
     ensure!(!other.contains("/default/pad/big"), "it finds {other}");
-    println!("{usage}");
     limit("null").map(drop)
 }
 

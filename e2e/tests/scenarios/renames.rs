@@ -269,7 +269,7 @@ fn a_rename_goes_on_after_kills_and_refusals_and_loses_no_object() {
     odd.lift();
     assert!(refusal.wait_for_hits(1, 3 * PATIENCE));
     eventually("the report has the reason", PATIENCE, || {
-        report(&store).contains("retrying after")
+        report(&store).contains("RenameFailing")
     });
     let unmount = world.fs_at_master(&["unmount", "/"]).run().unwrap();
     let said = String::from_utf8(unmount.stderr).unwrap();

@@ -52,7 +52,7 @@ impl Roster {
         Roster(all)
     }
 
-    /// A worker is named by its node, or else by its host, or by its address if that host has several.
+    /// A worker is named by its node, or else by its host, with its address if that host has several.
     pub(crate) fn names(&self) -> BTreeMap<WorkerId, String> {
         let mut hosts = BTreeMap::<&str, usize>::new();
         for (worker, _) in self.0.values() {
@@ -61,6 +61,9 @@ impl Roster {
         let name = |worker: &KnownWorker| match &worker.host_name {
             host if worker.node.is_none() && !host.is_empty() && hosts[host.as_str()] == 1 => {
                 host.clone()
+            }
+            host if worker.node.is_none() && !host.is_empty() => {
+                format!("{} on {host}", worker.address)
             }
             _ => place(worker).to_owned(),
         };
@@ -144,6 +147,6 @@ mod tests {
             });
         let missing = Roster::of(all.collect(), |node| node == "left").missing();
         let names: Vec<_> = missing.iter().map(|it| &it.name).collect();
-        assert_eq!(names, ["alone", "b:1", "down"]);
+        assert_eq!(names, ["alone", "b:1 on shared", "down"]);
     }
 }

@@ -570,8 +570,9 @@ async fn it_is_known_whether_a_store_still_answers() {
     };
     store.fail(Operation::Probe, Code::PermissionDenied, 1);
     // A worker tells of a failed read.
+    let report = cluster.admin().report(v1::ReportRequest {}).await.unwrap();
     let failed = v1::MountCounters {
-        mount: 1,
+        mount: report.get_ref().mounts[0].id,
         failed_reads: 1,
         ..v1::MountCounters::default()
     };

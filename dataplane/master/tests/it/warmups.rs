@@ -298,16 +298,6 @@ async fn the_next_leader_goes_on_from_the_recorded_position() {
     for dir in cluster.names("/").await {
         cluster.names(&format!("/{dir}")).await;
     }
-    let first = Worker::start(
-        &cluster,
-        1,
-        Script {
-            stalls_at: Some("d99/"),
-            ..Script::default()
-        },
-    )
-    .await;
-    start(&cluster, "w", "1", spec("/", 1, false)).await;
     let index = || async {
         cluster
             .admin()
@@ -317,6 +307,18 @@ async fn the_next_leader_goes_on_from_the_recorded_position() {
             .into_inner()
             .journal_index
     };
+    let empty = index().await;
+    let first = Worker::start(
+        &cluster,
+        1,
+        Script {
+            stalls_at: Some("d99/"),
+            ..Script::default()
+        },
+    )
+    .await;
+    eventually("the worker is recorded", || async { index().await > empty }).await;
+    start(&cluster, "w", "1", spec("/", 1, false)).await;
     let started = index().await;
     eventually("a position is recorded", || async {
         index().await > started

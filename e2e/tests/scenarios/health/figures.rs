@@ -60,5 +60,6 @@ fn free_names_the_worker_that_it_skips() {
         "{freed}"
     );
     let first = &bed.console("workers")["rows"][0];
-    assert_eq!([&first["name"], &first["state"]], [&address, "missing"]);
+    assert!(first["name"].as_str().unwrap().starts_with(&address));
+    assert_eq!(first["state"], "missing");
 }

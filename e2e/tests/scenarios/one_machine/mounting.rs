@@ -180,7 +180,7 @@ fn the_doctor_names_a_full_disk() {
     let script = r#"set -e; mount -t tmpfs -o size=96m disk disk; export XDG_CACHE_HOME=$PWD/disk
         "$0" mount mnt ./store; trap 'rm disk/fill; "$0" umount mnt' EXIT
         cat /dev/zero > disk/fill || true
-        timeout 60 sh -c 'until "$0" report mnt | grep -q ^disk; do sleep 0.1; done' "$0"
+        timeout 60 sh -c 'until "$0" report mnt | grep -q MasterDiskFilling; do sleep 0.1; done' "$0"
         master=unix:$(echo "$PWD"/disk/forebay/local/*/run/master.sock)
         ! "$0" doctor --json --master "$master""#;
     let output = Command::new("unshare")
@@ -191,7 +191,7 @@ fn the_doctor_names_a_full_disk() {
         .unwrap();
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{said}{}", stderr(&output));
-    for check in ["cache", "disks", "mount"] {
+    for check in ["cache", "cluster", "mount"] {
         let start = format!(r#""check":"{check}""#);
         let is_named = |line: &str| line.contains(&start) && line.contains(r#""problem""#);
         assert!(said.lines().any(is_named), "{check}: {said}");

@@ -205,13 +205,14 @@ fn impossible_sizes_do_not_overflow() {
 }
 
 #[test]
-fn workers_expire_as_at_the_masters() {
+fn the_masters_decide_which_workers_are_live() {
     let report = |age| v1::report_response::WorkerReport {
         worker: Some(v1::Worker {
             address: format!("10.0.0.1:{age}"),
             ..v1::Worker::default()
         }),
         heartbeat_age_ms: age,
+        is_dead: age == 5_000,
         ..v1::report_response::WorkerReport::default()
     };
     let mut view = View::default();
