@@ -176,7 +176,7 @@ impl SocketWorker {
             return;
         };
         let tell = |leases, streamed| {
-            self.tell(socket.clone(), Call::Reuse(LocalReuse { leases, streamed }))
+            self.tell(socket.clone(), Call::Reuse(LocalReuse { leases, streamed }));
         };
         if !leases.is_empty() {
             tell(leases, Vec::new());

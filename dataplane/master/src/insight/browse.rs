@@ -42,7 +42,7 @@ impl Content {
         let _ = visit(attr);
         let sum = match attr.kind {
             FileKind::Directory => meta.sum_below(attr.ino, visit)?,
-            _ => Some(Usage::default()),
+            FileKind::File => Some(Usage::default()),
         };
         let is_partial = sum.is_none_or(|sum| sum.unlisted > 0);
         Ok(Content { files, is_partial })

@@ -214,7 +214,7 @@ impl Fetch {
                             .failed_reads
                             .lock()
                             .entry(self.file.mount)
-                            .or_default() += 1
+                            .or_default() += 1;
                     }
                 }
                 return Err(error);

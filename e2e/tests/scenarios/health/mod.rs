@@ -261,7 +261,7 @@ fn follow_a_dead_queue(bed: &mut Bed) -> Repair {
                 .args(["unmount", "/followed"])
                 .output()
                 .unwrap(),
-        )
+        );
     })
 }
 
