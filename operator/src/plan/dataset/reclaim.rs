@@ -71,7 +71,8 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
 }
 
 /// Files stay if the deletion of the Dataset or its CacheCluster began before that of the claim, because each waits for its
-/// claims. They also stay if another volume was provisioned with the same directory, or if that is in other stores by now.
+/// claims. They also stay if another volume was provisioned with the same directory, or unless that was found empty in its
+/// present stores.
 fn deletes_files(observed: &Observed<'_>, volume: &PersistentVolume) -> bool {
     let policy = volume
         .spec
@@ -100,9 +101,8 @@ fn deletes_files(observed: &Observed<'_>, volume: &PersistentVolume) -> bool {
         cluster.metadata.uid.as_deref() == volume::cluster(volume)
             && outlasts_claim(&cluster.metadata)
     };
-    let stores = volume.annotations().get(STORES);
     !is_shared
-        && stores.is_none_or(|stores| *stores == stores_at(observed.dataset, directory))
+        && volume.annotations().get(STORES) == Some(&stores_at(observed.dataset, directory))
         && outlasts_claim(&observed.dataset.metadata)
         && observed.cluster.is_some_and(is_served)
 }

@@ -405,12 +405,19 @@ fn files_are_deleted_only_with_a_released_volume_that_says_so() {
         volume["spec"]["persistentVolumeReclaimPolicy"] = json!(policy);
         volume["status"] =
             json!({"phase": phase, "lastPhaseTransitionTime": "1970-01-01T00:20:00Z"});
-        user.volume = Arc::new(serde_json::from_value(volume).unwrap());
+        let mut volume = serde_json::from_value(volume).unwrap();
+        reclaim::note_stores(&mut volume, &Case::default().dataset);
+        user.volume = Arc::new(volume);
         user
     };
     let released = provisioned("A", None, "Delete", "Released");
+    // Version 0.5 did not look whether the directory was empty.
+    let mut unchecked = released.clone();
+    let annotations = &mut Arc::make_mut(&mut unchecked.volume).metadata.annotations;
+    annotations.as_mut().unwrap().remove("forebay.io/stores");
     for (user_volumes, paths, volumes) in [
         (vec![released.clone()], &["/ns/d/team/mine"][..], 0),
+        (vec![unchecked], &[], 1),
         (vec![provisioned("A", None, "Retain", "Released")], &[], 1),
         (vec![provisioned("A", None, "Delete", "Bound")], &[], 0),
         (
@@ -431,10 +438,8 @@ fn files_are_deleted_only_with_a_released_volume_that_says_so() {
         assert_eq!(plan.volume.len(), volumes);
     }
     // After an edit, the directory may have files that the claim has not written.
-    let mut noted = released.clone();
-    reclaim::note_stores(Arc::make_mut(&mut noted.volume), &Case::default().dataset);
     let mut case = Case {
-        user_volumes: vec![noted],
+        user_volumes: vec![released.clone()],
         ..Case::default()
     };
     assert_eq!(case.plan().reclaim.len(), 1);
