@@ -7,6 +7,7 @@ use super::{
     hand_over::HandOver,
     scratch::{Evacuation, holds_files},
 };
+use crate::workers::roster::Roster;
 use forebay_client::{Topology, WorkerInfo};
 use forebay_namespace::{
     error::{Error, Result},
@@ -29,13 +30,11 @@ const LONG_PAUSE: Duration = Duration::from_mins(5);
 /// Starts to drain a worker unless that is under way, and returns the job. That rests without failures only if the
 /// worker holds no scratch file.
 pub(crate) async fn ensure(context: &JobContext, request: &v1::DrainRequest) -> Result<v1::Job> {
-    let found = context
-        .fleet
-        .workers()
-        .find(&request.worker, Instant::now().into_std());
-    let Some((worker, name)) = found else {
+    let now = Instant::now().into_std();
+    let roster = Roster::read(context.fleet.workers(), context.namespace.meta(), now)?;
+    let Some((worker, name)) = roster.find_live(&request.worker) else {
         let text = format!(
-            "no live worker has the node, ID or address '{:.300}': see 'forebay report'",
+            "no live worker has the name, ID or address '{:.300}': see 'forebay report'",
             request.worker.escape_debug().to_string()
         );
         return Err(Error::new(Code::NotFound, text));

@@ -317,22 +317,6 @@ impl Workers {
         Some(to_wire(&worker.info))
     }
 
-    /// The live worker with this node, id or address, and the name by which people know it.
-    pub(crate) fn find(&self, name: &str, now: Instant) -> Option<(WorkerId, String)> {
-        let known = self.known.lock();
-        let found = known.values().filter(|w| w.is_live(now)).find(|w| {
-            let WorkerInfo { id, address, .. } = &w.info;
-            let names = [
-                format!("{:016x}", id.0),
-                id.0.to_string(),
-                address.to_string(),
-            ];
-            names.iter().chain(&w.node).any(|known| known == name)
-        })?;
-        let address = || found.info.address.to_string();
-        Some((found.info.id, found.node.clone().unwrap_or_else(address)))
-    }
-
     pub(crate) fn is_live(&self, id: WorkerId, now: Instant) -> bool {
         self.known.lock().get(&id).is_some_and(|w| w.is_live(now))
     }

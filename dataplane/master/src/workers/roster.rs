@@ -73,6 +73,16 @@ impl Roster {
             .collect()
     }
 
+    /// The live worker that has this name, id or address, with its name.
+    pub(crate) fn find_live(&self, typed: &str) -> Option<(WorkerId, String)> {
+        self.names().into_iter().find(|(id, name)| {
+            let (worker, is_live) = &self.0[id];
+            let ids = [format!("{:016x}", id.0), id.0.to_string()];
+            let mut spellings = ids.iter().chain([name, &worker.address]);
+            *is_live && spellings.any(|it| it == typed)
+        })
+    }
+
     pub(crate) fn missing(&self) -> Vec<Missing> {
         let named = self.0.iter().zip(self.names().into_values());
         let dead = named.filter(|((_, (_, is_live)), _)| !is_live);
@@ -145,7 +155,11 @@ mod tests {
                 };
                 (WorkerId(id), (worker, is_live))
             });
-        let missing = Roster::of(all.collect(), |node| node == "left").missing();
+        let roster = Roster::of(all.collect(), |node| node == "left");
+        let found = ["b:2 on shared", "b:2", "replaced", "shared", "alone"]
+            .map(|typed| roster.find_live(typed).map(|(id, _)| id.0));
+        assert_eq!(found, [Some(4), Some(4), Some(6), None, None]);
+        let missing = roster.missing();
         let names: Vec<_> = missing.iter().map(|it| &it.name).collect();
         assert_eq!(names, ["alone", "b:1 on shared", "down"]);
     }
