@@ -8,6 +8,9 @@ use http::{HeaderMap, StatusCode};
 use serde::{Deserialize, Serialize};
 use tonic::{Status, transport::Channel};
 
+/// What the tenant of a claim reads in place of the error of a store.
+pub(crate) const STORE_FAILS: &str = "cannot be served in full: tell the owner of its Dataset";
+
 /// The host of the console: the operator, or `forebay ui`.
 #[async_trait]
 pub trait Backend: Send + Sync + 'static {
@@ -74,6 +77,24 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// Whether the caller has only a claim in somebody else's store, whose URI the messages of the masters may name.
+    pub(crate) fn hides_store_of(&self, dataset: &Dataset) -> bool {
+        dataset.is_claim && !self.is_whole
+    }
+
+    /// A refusal of the masters about a path of `dataset`, as far as the caller may see it.
+    pub(crate) fn shown_of(&self, dataset: &Dataset, refusal: impl Into<Refusal>) -> Refusal {
+        let refusal = refusal.into();
+        if !self.hides_store_of(dataset) {
+            return refusal;
+        }
+        let cause = match refusal.status {
+            StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST => "has no such path: check it",
+            _ => STORE_FAILS,
+        };
+        Refusal::new(refusal.status, format!("claim {} {cause}", dataset.title()))
+    }
+
     /// Whether a sum or list would be wrong without it. One that is starting must not keep the others from being shown.
     pub(crate) fn counts(&self) -> bool {
         !self.is_missing && (self.leader.is_some() || !self.datasets.is_empty())
@@ -138,4 +159,26 @@ pub struct Price {
     /// Also for writes.
     pub million_lists: Option<f64>,
     pub egress_per_gib: Option<f64>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_tenant_of_a_claim_does_not_read_the_errors_of_its_store() {
+        let claim = Dataset {
+            is_claim: true,
+            ..Dataset::default()
+        };
+        for is_whole in [false, true] {
+            let cluster = Cluster {
+                is_whole,
+                ..Cluster::default()
+            };
+            let failed = Status::unavailable("cannot list s3://owner/homes");
+            let shown = cluster.shown_of(&claim, failed).message;
+            assert_eq!(shown.contains("s3://"), is_whole, "{shown}");
+        }
+    }
 }

@@ -29,7 +29,8 @@ pub(crate) enum Action {
 
 pub(crate) async fn run(scope: &Scope, query: &Query, action: Action) -> Result<Outcome> {
     let (path, metadata_only) = (scope.path(query)?, query.bytes("metadata_only") == b"true");
-    let cluster = scope.around(&path)?.0.clone();
+    let (cluster, dataset) = scope.around(&path)?;
+    let leader = cluster.clone();
     let busy = |_| {
         Refusal::new(
             StatusCode::TOO_MANY_REQUESTS,
@@ -44,7 +45,7 @@ pub(crate) async fn run(scope: &Scope, query: &Query, action: Action) -> Result<
     };
     let entry = Entry::new(&scope.who, name, shown(&path));
     let task = tokio::spawn(async move {
-        let done = perform(&cluster, action, path, metadata_only).await;
+        let done = perform(&leader, action, path, metadata_only).await;
         entry.close(&done.as_ref().map_err(|refusal| &refusal.message));
         drop(turn);
         done
@@ -52,12 +53,14 @@ pub(crate) async fn run(scope: &Scope, query: &Query, action: Action) -> Result<
     let waited = timeout(PATIENCE, task).await;
     let is_finished = waited.is_ok();
     let message = match waited {
-        Ok(done) => done.map_err(|_| {
-            Refusal::new(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "the console is stopping: try again",
-            )
-        })??,
+        Ok(done) => done
+            .map_err(|_| {
+                Refusal::new(
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    "the console is stopping: try again",
+                )
+            })?
+            .map_err(|refusal| cluster.shown_of(dataset, refusal))?,
         Err(_) => format!("the {name} goes on in the background"),
     };
     Ok(Outcome {

@@ -25,9 +25,11 @@ pub(crate) async fn explain(scope: &Scope, query: &Query) -> Result<Explained> {
     let path = scope.path(query)?;
     let request = ExplainRequest { path: path.clone() };
     let (cluster, dataset) = scope.around(&path)?;
-    let found = cluster.insight()?.explain(request).await?.into_inner();
-    let is_foreign = dataset.is_claim && !cluster.is_whole;
-    let uri = if is_foreign {
+    let found = cluster.insight()?.explain(request).await;
+    let found = found
+        .map_err(|failed| cluster.shown_of(dataset, failed))?
+        .into_inner();
+    let uri = if cluster.hides_store_of(dataset) {
         "its store".to_owned()
     } else {
         shown(found.uri.as_bytes())

@@ -63,7 +63,7 @@ pub(crate) async fn browse(scope: &Scope, query: &Query) -> Result<Files> {
         Bytes::copy_from_slice(query.bytes("cursor")),
     );
     let mut files = empty(scope, &path);
-    let Ok((cluster, _)) = scope.around(&path) else {
+    let Ok((cluster, dataset)) = scope.around(&path) else {
         // Above the Datasets, the tree has names of other tenants.
         let mut datasets: Vec<_> = scope
             .clusters
@@ -95,7 +95,8 @@ pub(crate) async fn browse(scope: &Scope, query: &Query) -> Result<Files> {
             path: path.clone(),
             after,
         })
-        .await?
+        .await
+        .map_err(|failed| cluster.shown_of(dataset, failed))?
         .into_inner();
     if let Some(last) = listed.entries.last().filter(|_| listed.has_more) {
         files.cursor = encode(&last.name);

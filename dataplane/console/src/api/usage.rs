@@ -149,6 +149,8 @@ pub(crate) async fn usage(scope: &Scope, query: &Query) -> Result<Usage> {
             );
             let remedy = if namespace.is_empty() {
                 "--option 'cache_rules=**:ttl=7d'"
+            } else if observed.dataset.is_claim {
+                "kubectl forebay free"
             } else {
                 r#"spec.cache.rules: [{include: ["**"], ttl: 7d}]"#
             };

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     query::Query,
-    scope::Scope,
+    scope::{STORE_FAILS, Scope},
     text::shown,
     views::{JobRow, Paged, TierRow, Top, TopRow, WorkerRow},
 };
@@ -186,13 +186,17 @@ pub(crate) async fn jobs(scope: &Scope, query: &Query) -> Result<Paged<JobRow>> 
             cluster.finder(),
         );
         for job in jobs {
-            let is_own = OF_ONE_MOUNT.contains(&&*job.kind)
-                && find(&String::from_utf8_lossy(&job.subject)).is_some();
-            if cluster.is_whole || is_own {
+            let dataset = find(&String::from_utf8_lossy(&job.subject))
+                .filter(|_| OF_ONE_MOUNT.contains(&&*job.kind))
+                .map(|at| &cluster.datasets[at]);
+            if cluster.is_whole || dataset.is_some() {
                 let state = job.state().as_str_name().to_ascii_lowercase();
                 let mut row = job_row(job.started_ns, &job.progress.unwrap_or_default());
                 row.errors
                     .extend((!job.error.is_empty()).then(|| shown(job.error.as_bytes())));
+                if !row.errors.is_empty() && dataset.is_some_and(|it| cluster.hides_store_of(it)) {
+                    row.errors = vec![format!("the claim {STORE_FAILS}")];
+                }
                 rows.push(JobRow {
                     kind: job.kind,
                     subject: shown(&job.subject),

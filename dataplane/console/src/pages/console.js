@@ -2,6 +2,7 @@
 "use strict";
 
 const REFRESH_MS = 5000;
+const SLOWEST_MS = 30000;
 const OFFLINE = "The console does not answer, so these figures are old. Check that it still runs.";
 const body = document.getElementById("body");
 const notice = document.getElementById("status");
@@ -29,8 +30,10 @@ async function refresh() {
 }
 
 async function keepCurrent() {
+  const start = performance.now();
   if (!document.hidden && getSelection().isCollapsed) await refresh();
-  setTimeout(keepCurrent, REFRESH_MS);
+  // A page of a large tree keeps masters and workers busy, so it gets at most a tenth of their time.
+  setTimeout(keepCurrent, Math.min(Math.max(REFRESH_MS, 10 * (performance.now() - start)), SLOWEST_MS));
 }
 
 document.addEventListener("click", async ({ target }) => {

@@ -328,7 +328,7 @@ pub fn limits(rows: &[LimitRow]) -> Table {
 
 pub fn unread(rows: &[Unread]) -> Table {
     table(
-        ["Never read", "Cached", "Days", "Rule that frees it"],
+        ["Never read", "Cached", "Days", "What frees it"],
         rows,
         |row| {
             [
