@@ -42,8 +42,8 @@ pub use draft::DraftRecord;
 pub use error::{Error, Result};
 pub use home_set::HomeSet;
 pub use local::{
-    Changes, Ensured, Hold, Homes, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalWorker,
-    Opened, Reservation, StreamEvent, Upload, is_in_memory,
+    Changes, Ensured, Hold, Homes, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalReader,
+    LocalWorker, LocalWriter, Opened, Reservation, StreamEvent, Upload, is_in_memory,
 };
 pub use locks::{Held, LockSession, sharing};
 pub use master::Master;

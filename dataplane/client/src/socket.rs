@@ -7,7 +7,7 @@
 mod calls;
 
 use crate::{
-    Error, LeaseEvent, LeaseId, LocalWorker as _, RemoteReader, Result,
+    Error, LeaseEvent, LeaseId, LocalReader as _, RemoteReader, Result,
     call::backoff,
     seqpacket::{MAX_PACKET, Packet, Socket},
 };

@@ -8,7 +8,7 @@ mod master;
 mod worker;
 
 use forebay_client::{
-    LeaseEvent, LocalWorker, ReadAhead, RemoteReader, SocketWorker,
+    LeaseEvent, LocalReader, ReadAhead, RemoteReader, SocketWorker,
     seqpacket::{Listener, MAX_PACKET, Socket},
 };
 use forebay_proto::v1;

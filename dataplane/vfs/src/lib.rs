@@ -6,7 +6,7 @@
 //!        \     |    /
 //!        [`Volume`]            names and files as one writer sees them: [`Reader`], [`Writer`]
 //!             |
-//!          [`Vfs`]             reads published files: decides where their bytes come from
+//!          [`Vfs`]             reads published files, each in one version
 //!             |
 //!        [`Namespace`]         names, attributes, listings: a cache with leases over the masters
 //!             |
@@ -15,29 +15,19 @@
 //!
 //! It knows neither inode numbers of a kernel nor errno.
 
-mod ahead;
-mod data;
 mod draft;
-mod following;
-mod handle;
-mod hints;
-mod homes;
 mod inodes;
-mod locate;
 pub mod namespace;
 mod outage;
+mod read;
 mod served;
-mod throttling;
 mod user;
 mod vfs;
 pub mod volume;
 
-pub use data::{Data, seems_cached};
 pub use draft::{DirtySnapshot, DraftId, Durability, Observer, Place, Snapshot, now_ns};
-pub use handle::{ReadHandle, Source};
-pub use homes::FileHomes;
-pub use locate::Located;
 pub use namespace::{Barrier, Invalidation, Leased, Listed, Listing, Namespace, Resolved, Usage};
+pub use read::{Data, FileHomes, Located, ReadHandle, Source, seems_cached};
 pub use served::Served;
 pub use user::as_user;
 pub use vfs::{NodeWorker, Vfs};

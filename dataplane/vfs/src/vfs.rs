@@ -1,31 +1,21 @@
-//! Opens and reads files: decides where their bytes come from.
+//! Opens and reads published files, and keeps each reader at one version.
 
 use crate::{
-    ahead::ReadAhead,
-    data::{Buffer, Data},
-    handle::{ReadHandle, Source},
-    locate::Located,
     namespace::Namespace,
+    read::{Data, ReadHandle, Sources},
 };
 use bytes::Bytes;
 use forebay_client::{
-    Ensured, Error, Hinted, LeaseId, LocalWorker, Master, Opened, RemoteReader, Result,
-    SocketWorker, disk::Disk,
+    Ensured, Error, LeaseId, LocalReader, LocalWorker, Master, RemoteReader, Result, SocketWorker,
+    disk::Disk,
 };
 use forebay_proto::v1::{HostsRequest, HostsResponse};
 use forebay_rpc::Dialer;
-use forebay_types::{Code, FileRef, Ino, MountId, Name, PAGE_SIZE};
-use std::{
-    fmt,
-    fs::File,
-    io::ErrorKind,
-    ops::Range,
-    path::PathBuf,
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
-use tokio::{runtime::Handle, time::timeout};
+use forebay_types::{Code, FileRef, Ino, MountId, Name};
+use std::{fmt, fs::File, ops::Range, path::PathBuf, sync::Arc, time::Duration};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use tracing::Instrument as _;
 
 /// How long a master may take to name the hosts of a file.
 const HOSTS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -36,10 +26,7 @@ const HOSTS_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Vfs {
     namespace: Namespace,
     local: Option<Arc<dyn LocalWorker>>,
-    remote: Arc<RemoteReader>,
-    ahead: Option<Arc<ReadAhead>>,
-    pub(crate) hinted: Option<Arc<Hinted>>,
-    disk: Disk,
+    pub(crate) sources: Sources,
 }
 
 /// The worker of this node.
@@ -91,13 +78,15 @@ impl OpenFile {
         self.read_patiently(range).await
     }
 
-    /// As [`Vfs::fill`], unless the cache would not keep the file.
+    /// The cached file, once it has a range. `None`: that has to be read, because the cache does not keep it.
     pub(crate) async fn fill(&self, range: Range<u64>) -> Result<Option<&Arc<File>>> {
-        if matches!(self.handle().source(), Source::Homes(_)) {
+        let handle = self.handle();
+        if handle.lease().is_none() {
             return Ok(None);
         }
-        self.vfs.note_read(self.handle(), &range);
-        self.vfs.fill(self.handle(), range).await
+        self.vfs.sources.note_read(handle, &range);
+        let filled = self.vfs.sources.fill(handle, range).await;
+        self.vfs.noting_stale(handle, filled)
     }
 
     /// Leaves the file open.
@@ -131,19 +120,13 @@ impl Vfs {
         remote: Arc<RemoteReader>,
     ) -> Vfs {
         if let Some(local) = &local {
-            namespace.spill_through(local);
+            namespace.spill_through(&(local.clone() as _));
         }
+        let reader = local.clone().map(|it| it as Arc<dyn LocalReader>);
         Vfs {
-            ahead: local
-                .clone()
-                .map(|local| ReadAhead::new(namespace.clone(), local)),
-            hinted: local
-                .clone()
-                .map(|local| Hinted::new(remote.clone(), local)),
+            sources: Sources::new(&namespace, reader, remote),
             namespace,
             local,
-            remote,
-            disk: Disk::new(Handle::current()),
         }
     }
 
@@ -186,7 +169,7 @@ impl Vfs {
 
     /// Runs the calls to the disks of this node.
     pub fn disk(&self) -> &Disk {
-        &self.disk
+        &self.sources.disk
     }
 
     /// The worker of this node.
@@ -212,53 +195,10 @@ impl Vfs {
 
     /// Opens a file for reading. `already_open`: for a reader that has the file open, and wants the same content again.
     pub async fn open(&self, ino: Ino, already_open: bool) -> Result<ReadHandle> {
-        let Located { file, cached } = self.locate(ino, already_open).await?;
-        let Some((local, hinted)) = self.local.as_ref().zip(self.hinted.as_ref()) else {
-            return Ok(ReadHandle::new(file, Source::Streamed));
-        };
-        if file.size() == 0 {
-            return Ok(ReadHandle::new(file, Source::Streamed));
-        }
-        let cached = match cached {
-            Some(cached) => Ok(Opened::Here(cached)),
-            // The worker may have been asked to keep it for this reader.
-            None if already_open => local.open(&file).await.map(Opened::Here),
-            None if let Some(reader) = hinted.take(&file) => {
-                return Ok(ReadHandle::new(file, Source::Homes(reader)));
-            }
-            None => local.open_or_refer(&file).await,
-        };
-        let source = match cached {
-            Ok(Opened::Elsewhere(homes)) => Source::Homes(hinted.without_hint(&file, homes)),
-            Ok(Opened::Here(cached)) => Source::Cached {
-                file: cached.file,
-                lease: cached.lease,
-                whole: cached.whole.into(),
-            },
-            Err(error) if error.code == Code::Stale => return Err(self.stale(&file)),
-            Err(error) => {
-                // The cache may cost time, never an error.
-                tracing::debug!(%error, file = %file.id, "the node's worker cannot open; streaming");
-                return Ok(ReadHandle::new(file, Source::Streamed));
-            }
-        };
-        let handle = ReadHandle::new(file, source);
-        if let Some(ahead) = &self.ahead
-            && !handle.is_fetched_by_column()
-        {
-            ahead.opened(ino, handle.whole_file().is_none());
-        }
-        Ok(handle)
-    }
-
-    /// Counts a columnar file as opened once it is scanned. A query that skips columns wants no whole files ahead.
-    fn note_read(&self, handle: &ReadHandle, range: &Range<u64>) {
-        if let Some(ahead) = &self.ahead
-            && handle.is_fetched_by_column()
-            && handle.proves_scan(range)
-        {
-            ahead.opened(handle.file().id.ino, true);
-        }
+        let located = self.locate(ino, already_open).await?;
+        let found = located.file.id.ino;
+        let opened = self.sources.open(located, already_open).await;
+        opened.map_err(|_| self.stale(found))
     }
 
     /// Opens a file for reading, for as long as the result lives.
@@ -295,88 +235,27 @@ impl Vfs {
         Ok((new.mount, new.key.slice(..length)))
     }
 
-    pub(crate) fn remote(&self) -> &RemoteReader {
-        &self.remote
-    }
-
     /// Makes sure that the file was not replaced before it was opened. A read that finds out could only fail, while a caller
     /// that is about to open the file can look its path up again.
     pub async fn confirm(&self, handle: &ReadHandle) -> Result<()> {
-        let file = handle.file();
-        self.namespace.require_readable(file).await?;
-        // Others have read it since it was opened first.
-        if let (Source::Cached { whole, .. }, Some(local)) = (handle.source(), &self.local)
-            && !whole.load(Ordering::Relaxed)
-            && !handle.is_stale()
-            && file.size() > PAGE_SIZE
-            && file.is_located()
-            && let Ok(opened) = local.open(file).await
-        {
-            local.release(opened.lease);
-            if opened.whole {
-                handle.set_whole();
-            }
-        }
+        self.namespace.require_readable(handle.file()).await?;
+        self.sources.refresh(handle).await;
         self.confirm_version(handle).await
     }
 
     /// Makes sure that the file was not replaced, as `confirm` does, for a handle that knows whether its file is whole.
     async fn confirm_version(&self, handle: &ReadHandle) -> Result<()> {
-        let (file, size) = (handle.file(), handle.file().size());
+        let file = handle.file();
         if handle.is_stale() {
             // Another reader still has it open. The master may not have got the report, or not have reached the store then.
             if let Err(error) = Box::pin(self.namespace.report_stale(file)).await {
                 tracing::debug!(%error, file = %file.id, "cannot report changed content");
             }
-            return Err(self.stale(file));
+            return Err(self.stale(file.id.ino));
         }
-        match (handle.source(), &self.local) {
-            (Source::Passthrough, _) => return Ok(()),
-            (Source::Cached { whole, .. }, _) if whole.load(Ordering::Relaxed) => return Ok(()),
-            _ if size == 0 || !file.is_located() => return Ok(()),
-            // All of a small file is wanted anyway, and then nothing is left to be found out.
-            (Source::Cached { lease, .. }, Some(local)) if size <= PAGE_SIZE => {
-                match local.ensure(*lease, 0..size).await {
-                    Ok(Ensured::Present) => {
-                        handle.set_whole();
-                        return Ok(());
-                    }
-                    Err(error) if error.code == Code::Stale => {
-                        return Err(self.stale_handle(handle));
-                    }
-                    Ok(Ensured::NotCached) | Err(_) => {}
-                }
-            }
-            (Source::Homes(homes), _) if size <= PAGE_SIZE => {
-                if Box::pin(homes.read(file, 0..size))
-                    .await
-                    .map_err(|_| self.stale_handle(handle))?
-                    .is_some()
-                {
-                    return Ok(());
-                }
-                match Box::pin(self.fill(handle, 0..size)).await {
-                    Ok(Some(_)) => return Ok(()),
-                    Err(error) if error.code == Code::Stale => return Err(error),
-                    _ => {}
-                }
-            }
-            _ => {}
-        }
-        let keep = || async {
-            match handle.source() {
-                Source::Homes(homes) => homes.keep(file).await,
-                source => {
-                    self.remote
-                        .keep(file, matches!(source, Source::Cached { .. }))
-                        .await
-                }
-            }
-        };
-        if !self.namespace.is_cut_off()
-            && let Some(kept) = Box::pin(keep()).await
+        if self.noting_stale(handle, self.sources.has_all(handle).await)?
+            || !self.namespace.is_cut_off() && Box::pin(self.sources.keep_at_homes(handle)).await
         {
-            *handle.kept.lock() = Some(kept);
             return Ok(());
         }
         match Box::pin(self.namespace.is_current(file)).await {
@@ -401,102 +280,40 @@ impl Vfs {
         if range.is_empty() {
             return Ok(Data::Shared(Bytes::new()));
         }
-        self.note_read(handle, &range);
-        if let Source::Homes(homes) = handle.source()
-            && let Some(read) = Box::pin(homes.read(handle.file(), range.clone()))
-                .await
-                .transpose()
-        {
-            return self.finish(handle, read);
-        }
-        if let Some(file) = self.fill(handle, range.clone()).await? {
-            let read = Buffer::read(&self.disk, file, range.clone()).await;
-            match read.map(Data::Pooled) {
-                Ok(data) if data.len() as u64 == range.end - range.start => return Ok(data),
-                read => {
-                    let error = read.err().unwrap_or(ErrorKind::UnexpectedEof.into());
-                    tracing::warn!(%error, file = %handle.file().id, "cached file cannot be read; reading past the cache");
-                }
-            }
+        self.sources.note_read(handle, &range);
+        let span = tracing::debug_span!("read", file = %handle.file().id, bytes = ?range);
+        let read = self.read_within(handle, range).instrument(span).await;
+        self.noting_stale(handle, read)
+    }
+
+    async fn read_within(&self, handle: &ReadHandle, range: Range<u64>) -> Result<Data> {
+        tracing::trace!("a program reads");
+        if let Some(data) = self.sources.read(handle, range.clone()).await? {
+            return Ok(data);
         }
         let file = handle.file();
         if file.is_located() {
-            match self.read_uncached(file, range.clone()).await {
+            match self.sources.read_uncached(file, range.clone()).await {
                 // The file was opened before the cluster had an access policy.
                 Err(error) if error.code == Code::PermissionDenied && file.signature.is_empty() => {
                 }
-                read => return self.finish(handle, read),
+                read => return read.map(Data::Shared),
             }
         }
         let located = self.namespace.file_ref(file.id.ino, true).await?;
         if located.id != file.id {
-            return Err(self.stale_handle(handle));
+            return Err(self.stale(file.id.ino));
         }
-        self.finish(handle, self.read_uncached(&located, range).await)
-    }
-
-    /// The cached file, once it has a range. `None`: that has to be read past the cache.
-    async fn fill<'a>(
-        &self,
-        handle: &'a ReadHandle,
-        range: Range<u64>,
-    ) -> Result<Option<&'a Arc<File>>> {
-        match self.try_fill(handle, range).await {
-            // After `Busy`, a second request would add to the load of a store that asks to slow down.
-            Err(error) if !matches!(error.code, Code::Busy | Code::Stale) => {
-                tracing::debug!(%error, file = %handle.file().id, "fill failed; reading past the cache");
-                Ok(None)
-            }
-            filled => filled,
-        }
-    }
-
-    /// The cached file, once it has a range. Unlike `fill`, this returns `None` only if the cache does not take the
-    /// range.
-    async fn try_fill<'a>(
-        &self,
-        handle: &'a ReadHandle,
-        range: Range<u64>,
-    ) -> Result<Option<&'a Arc<File>>> {
-        let cached = match handle.source() {
-            Source::Cached { file, lease, .. } => Some((file, lease)),
-            Source::Homes(homes) => Box::pin(homes.start_copy(handle.file()))
-                .await
-                .map(|copy| (&copy.file, &copy.lease)),
-            Source::Passthrough | Source::Streamed => None,
-        };
-        let Some(((file, lease), local)) = cached.zip(self.local.as_ref()) else {
-            return Ok(None);
-        };
-        if handle.whole_file().is_some() {
-            return Ok(Some(file));
-        }
-        let is_all = range == (0..handle.file().size());
-        match local.ensure(*lease, range).await {
-            Ok(Ensured::Present) => {
-                if is_all {
-                    handle.set_whole();
-                }
-                Ok(Some(file))
-            }
-            Ok(Ensured::NotCached) => Ok(None),
-            Err(error) if error.code == Code::Stale => Err(self.stale_handle(handle)),
-            Err(error) => Err(error),
-        }
-    }
-
-    async fn read_uncached(&self, file: &FileRef, range: Range<u64>) -> Result<Bytes> {
-        match &self.local {
-            Some(local) if !self.remote.has_own() => local.read(file, range).await,
-            _ => self.remote.read(file, range).await,
-        }
+        let read = self.sources.read_uncached(&located, range).await;
+        read.map(Data::Shared)
     }
 
     /// Has the rest of an open file cached, before the under store loses its content. Where the cache cannot take it,
     /// later reads fail. It fails itself only if another attempt may succeed.
     pub async fn keep(&self, handle: &ReadHandle) -> Result<()> {
         let file = handle.file();
-        match self.try_fill(handle, 0..file.size()).await {
+        let filled = self.sources.try_fill(handle, 0..file.size()).await;
+        match self.noting_stale(handle, filled) {
             // The only copy of a scratch file may be lost, and has to be removed then.
             Err(error) if error.code.is_transient() && file.scratch_content().is_none() => {
                 return Err(error);
@@ -509,17 +326,17 @@ impl Vfs {
         Ok(())
     }
 
-    fn finish(&self, handle: &ReadHandle, read: Result<Bytes>) -> Result<Data> {
-        match read {
-            Ok(bytes) => Ok(Data::Shared(bytes)),
-            Err(error) if error.code == Code::Stale => Err(self.stale_handle(handle)),
-            Err(error) => Err(error),
-        }
+    /// Passes a result on. If it says that the file was replaced, later opens of the handle are refused.
+    fn noting_stale<T>(&self, handle: &ReadHandle, result: Result<T>) -> Result<T> {
+        result.map_err(|error| match error.code {
+            Code::Stale => self.stale_handle(handle),
+            _ => error,
+        })
     }
 
     /// Ends the read-ahead of a file.
     pub fn end_read_ahead(&self, file: &FileRef) {
-        self.remote.forget(file);
+        self.sources.forget(file);
     }
 
     /// Gives the lease of a closed file back.
@@ -531,17 +348,14 @@ impl Vfs {
 
     /// The under store has another content, and the master knows (workers report it first): nothing that
     /// is cached about the inode counts any more, so that the next lookup shows the new one.
-    pub(crate) fn stale(&self, file: &FileRef) -> Error {
-        self.namespace.distrust(file.id.ino);
-        Error::new(
-            Code::Stale,
-            format!("content of inode {} was replaced", file.id.ino),
-        )
+    pub(crate) fn stale(&self, ino: Ino) -> Error {
+        self.namespace.distrust(ino);
+        Error::new(Code::Stale, format!("content of inode {ino} was replaced"))
     }
 
     /// Handles a replaced content as `stale` does, for a file that is open: later opens are refused.
     fn stale_handle(&self, handle: &ReadHandle) -> Error {
         handle.set_stale();
-        self.stale(handle.file())
+        self.stale(handle.file().id.ino)
     }
 }

@@ -248,7 +248,7 @@ impl Engine {
         .await
     }
 
-    /// See [`forebay_client::LocalWorker::create_spill`].
+    /// See [`forebay_client::LocalWriter::create_spill`].
     pub(crate) async fn create_spill(&self, mount: MountId) -> Result<File> {
         self.await_settings(mount).await?;
         let store = self.store.clone();
@@ -422,7 +422,7 @@ impl Engine {
         }
     }
 
-    /// See [`forebay_client::LocalWorker::reuse`].
+    /// See [`forebay_client::LocalReader::reuse`].
     pub(crate) fn reuse(&self, owner: u64, lease: LeaseId) {
         if let Some(leased) = self.leases.get(owner, lease)
             && let Some(file) = leased.file()

@@ -1,7 +1,7 @@
 //! Holds small files of other nodes that a program has announced, until it opens them (`docs/internals/reading.md`).
 
 use super::{HomeReader, RemoteReader};
-use crate::{Homes, LocalWorker};
+use crate::{Homes, LocalReader};
 use forebay_types::{FileId, FileRef};
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
@@ -24,10 +24,10 @@ const EXPIRY: Duration = Duration::from_mins(1);
 /// A hint that comes this soon after an open of its file was meant for that open.
 const LATE: Duration = Duration::from_secs(5);
 
-/// The files that the worker of this node has left to its caller in [`LocalWorker::load_or_refer`].
+/// The files that the worker of this node has left to its caller in [`LocalReader::load_or_refer`].
 pub struct Hinted {
     remote: Arc<RemoteReader>,
-    worker: Arc<dyn LocalWorker>,
+    worker: Arc<dyn LocalReader>,
     files: Mutex<HashMap<FileRef, Hint>>,
     /// Bytes: half of the memory for read-ahead.
     room: Arc<Semaphore>,
@@ -43,7 +43,7 @@ struct Hint {
 }
 
 impl Hinted {
-    pub fn new(remote: Arc<RemoteReader>, worker: Arc<dyn LocalWorker>) -> Arc<Hinted> {
+    pub fn new(remote: Arc<RemoteReader>, worker: Arc<dyn LocalReader>) -> Arc<Hinted> {
         let room = usize::try_from(remote.inner.budget.bytes() / 2).unwrap_or(usize::MAX);
         Arc::new(Hinted {
             remote,

@@ -1,7 +1,7 @@
 //! Reads a file from its homes, because the worker of this node would not keep it (`docs/internals/reading.md`).
 
 use super::{Kept, RemoteReader, Wanted, budget::Reservation};
-use crate::{Error, Homes, LocalFile, LocalWorker, Result};
+use crate::{Error, Homes, LocalFile, LocalReader, Result};
 use bytes::Bytes;
 use forebay_types::{Code, FileRef, page::PAGE_SIZE};
 use parking_lot::Mutex;
@@ -14,7 +14,7 @@ const REMEMBERED: usize = 512;
 /// An open file. It asks each home once; everything else is left to the worker, with [`HomeReader::start_copy`].
 pub struct HomeReader {
     remote: Arc<RemoteReader>,
-    worker: Arc<dyn LocalWorker>,
+    worker: Arc<dyn LocalReader>,
     homes: Arc<Homes>,
     /// All of a file of one page.
     small: OnceCell<(Bytes, Reservation)>,
@@ -43,7 +43,7 @@ impl Reads {
 impl HomeReader {
     pub fn new(
         remote: Arc<RemoteReader>,
-        worker: Arc<dyn LocalWorker>,
+        worker: Arc<dyn LocalReader>,
         homes: Homes,
     ) -> HomeReader {
         HomeReader {

@@ -16,7 +16,7 @@ pub use home::HomeReader;
 pub use keep::Kept;
 
 use crate::{
-    Error, Homes, Result, Topology, TopologyCache, WorkerPool, call::error_of, local::LocalWorker,
+    Error, Homes, Result, Topology, TopologyCache, WorkerPool, call::error_of, local::LocalReader,
     master::Master, placement::EXTENT_SIZE,
 };
 use budget::{MountUsage, Reservation};
@@ -65,7 +65,7 @@ pub struct RemoteReader {
 
 struct Inner {
     /// A worker in this process, which is asked in place of the homes.
-    own: OnceLock<Arc<dyn LocalWorker>>,
+    own: OnceLock<Arc<dyn LocalReader>>,
     topology: TopologyCache,
     workers: WorkerPool,
     budget: ReadAhead,
@@ -122,7 +122,7 @@ impl RemoteReader {
     }
 
     /// Reads through a worker in this process from now on.
-    pub fn use_own(&self, worker: Arc<dyn LocalWorker>) {
+    pub fn use_own(&self, worker: Arc<dyn LocalReader>) {
         self.inner.own.get_or_init(|| worker);
     }
 

@@ -2,8 +2,8 @@
 
 use super::{OPEN, SocketWorker, pack};
 use crate::{
-    Changes, DraftRecord, Ensured, Hold, Homes, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker,
-    Opened, Reservation, Result, StreamEvent, Upload, is_in_memory,
+    Changes, DraftRecord, Ensured, Hold, Homes, Keep, LeaseEvent, LeaseId, LocalFile, LocalReader,
+    LocalWorker, LocalWriter, Opened, Reservation, Result, StreamEvent, Upload, is_in_memory,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -57,7 +57,10 @@ impl LocalWorker for SocketWorker {
         let (response, _) = answer.map_err(|_| self.failed("not responding"))??;
         Ok(WorkerId(response.worker))
     }
+}
 
+#[async_trait]
+impl LocalReader for SocketWorker {
     async fn open(&self, file: &FileRef) -> Result<LocalFile> {
         self.open_by(Call::Open(LocalOpen {
             file: Some(file.clone().into()),
@@ -90,14 +93,6 @@ impl LocalWorker for SocketWorker {
         .await
     }
 
-    async fn create_spill(&self, mount: MountId) -> Result<File> {
-        let (_, fd) = timeout(OPEN, self.call(Call::Spill(mount.0), None))
-            .await
-            .map_err(|_| self.failed("not responding"))??;
-        fd.map(File::from)
-            .ok_or_else(|| self.failed("the response has no file descriptor"))
-    }
-
     async fn ensure(&self, lease: LeaseId, range: Range<u64>) -> Result<Ensured> {
         self.ask_for_range(lease, range, false).await
     }
@@ -108,6 +103,77 @@ impl LocalWorker for SocketWorker {
 
     async fn read(&self, file: &FileRef, range: Range<u64>) -> Result<Bytes> {
         self.remote.read(file, range).await
+    }
+
+    fn release(&self, lease: LeaseId) {
+        let Ok(lease) = self.worker_lease(lease) else {
+            return;
+        };
+        let socket = {
+            let mut connection = self.connection.lock();
+            connection.leases.remove(&lease);
+            connection.socket.clone()
+        };
+        if let Some(socket) = socket {
+            // A broken connection ends the lease anyway.
+            self.tell(socket, Call::Release(lease));
+        }
+    }
+
+    fn reuse(&self, lease: LeaseId) {
+        let count = {
+            let mut reused = self.reused.lock();
+            reused.push(lease);
+            reused.len()
+        };
+        match count {
+            1 => self.has_reused.notify_one(),
+            REUSES.. => self.report_reuses(),
+            _ => {}
+        }
+    }
+
+    fn load_ahead(&self, files: Vec<FileRef>) {
+        let Some(socket) = self.connection.lock().socket.clone() else {
+            return;
+        };
+        for files in files.chunks(FILES) {
+            let files = files.iter().cloned().map(Into::into).collect();
+            self.tell(socket.clone(), Call::LoadAhead(LocalLoad { files }));
+        }
+    }
+
+    async fn load_or_refer(&self, files: Vec<FileRef>) -> Vec<(FileRef, Homes)> {
+        let mut referred = Vec::new();
+        for batch in files.chunks(FILES) {
+            let files = batch.iter().cloned().map(Into::into).collect();
+            let call = self.call(Call::LoadOrRefer(LocalLoad { files }), None);
+            match timeout(OPEN, call).await {
+                Ok(Ok((mut response, _))) => {
+                    referred.extend((0..).zip(batch).filter_map(|(at, file)| {
+                        let homes = response.referred.remove(&at)?.try_into().ok()?;
+                        Some((file.clone(), homes))
+                    }));
+                }
+                Ok(Err(_)) | Err(_) => break,
+            }
+        }
+        referred
+    }
+
+    fn take_events(&self) -> Option<mpsc::Receiver<LeaseEvent>> {
+        self.taken.lock().take()
+    }
+}
+
+#[async_trait]
+impl LocalWriter for SocketWorker {
+    async fn create_spill(&self, mount: MountId) -> Result<File> {
+        let (_, fd) = timeout(OPEN, self.call(Call::Spill(mount.0), None))
+            .await
+            .map_err(|_| self.failed("not responding"))??;
+        fd.map(File::from)
+            .ok_or_else(|| self.failed("the response has no file descriptor"))
     }
 
     async fn create_draft(&self, mount: MountId) -> Result<File> {
@@ -248,66 +314,6 @@ impl LocalWorker for SocketWorker {
         });
         let (response, _) = self.call_again(call, Some(&content)).await?;
         Ok(OsString::from_vec(response.path.into()).into())
-    }
-
-    fn release(&self, lease: LeaseId) {
-        let Ok(lease) = self.worker_lease(lease) else {
-            return;
-        };
-        let socket = {
-            let mut connection = self.connection.lock();
-            connection.leases.remove(&lease);
-            connection.socket.clone()
-        };
-        if let Some(socket) = socket {
-            // A broken connection ends the lease anyway.
-            self.tell(socket, Call::Release(lease));
-        }
-    }
-
-    fn reuse(&self, lease: LeaseId) {
-        let count = {
-            let mut reused = self.reused.lock();
-            reused.push(lease);
-            reused.len()
-        };
-        match count {
-            1 => self.has_reused.notify_one(),
-            REUSES.. => self.report_reuses(),
-            _ => {}
-        }
-    }
-
-    fn load_ahead(&self, files: Vec<FileRef>) {
-        let Some(socket) = self.connection.lock().socket.clone() else {
-            return;
-        };
-        for files in files.chunks(FILES) {
-            let files = files.iter().cloned().map(Into::into).collect();
-            self.tell(socket.clone(), Call::LoadAhead(LocalLoad { files }));
-        }
-    }
-
-    async fn load_or_refer(&self, files: Vec<FileRef>) -> Vec<(FileRef, Homes)> {
-        let mut referred = Vec::new();
-        for batch in files.chunks(FILES) {
-            let files = batch.iter().cloned().map(Into::into).collect();
-            let call = self.call(Call::LoadOrRefer(LocalLoad { files }), None);
-            match timeout(OPEN, call).await {
-                Ok(Ok((mut response, _))) => {
-                    referred.extend((0..).zip(batch).filter_map(|(at, file)| {
-                        let homes = response.referred.remove(&at)?.try_into().ok()?;
-                        Some((file.clone(), homes))
-                    }));
-                }
-                Ok(Err(_)) | Err(_) => break,
-            }
-        }
-        referred
-    }
-
-    fn take_events(&self) -> Option<mpsc::Receiver<LeaseEvent>> {
-        self.taken.lock().take()
     }
 }
 

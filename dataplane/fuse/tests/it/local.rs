@@ -2,7 +2,9 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use forebay_client::{Ensured, Error, LeaseEvent, LeaseId, LocalFile, LocalWorker, Result};
+use forebay_client::{
+    Ensured, Error, LeaseEvent, LeaseId, LocalFile, LocalReader, LocalWorker, LocalWriter, Result,
+};
 use forebay_types::{Code, FileRef, Ino, MountId, WorkerId};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -135,7 +137,10 @@ impl LocalWorker for FakeLocal {
     async fn id(&self) -> Result<WorkerId> {
         Ok(WorkerId(1))
     }
+}
 
+#[async_trait]
+impl LocalReader for FakeLocal {
     async fn open(&self, file: &FileRef) -> Result<LocalFile> {
         let mut state = self.state();
         state.calls.open += 1;
@@ -220,19 +225,22 @@ impl LocalWorker for FakeLocal {
         Ok(bytes(file.id.ino.0, range.start..range.end.min(file.size())).into())
     }
 
-    async fn create_draft(&self, _: MountId) -> Result<File> {
-        let gate = self.state().gate.take();
-        if let Some(gate) = gate {
-            let _ = gate.await;
-        }
-        Ok(tempfile::tempfile_in(&self.dir).unwrap())
-    }
-
     fn release(&self, lease: LeaseId) {
         self.state().leases.remove(&lease).unwrap();
     }
 
     fn take_events(&self) -> Option<mpsc::Receiver<LeaseEvent>> {
         self.taken.lock().unwrap().take()
+    }
+}
+
+#[async_trait]
+impl LocalWriter for FakeLocal {
+    async fn create_draft(&self, _: MountId) -> Result<File> {
+        let gate = self.state().gate.take();
+        if let Some(gate) = gate {
+            let _ = gate.await;
+        }
+        Ok(tempfile::tempfile_in(&self.dir).unwrap())
     }
 }

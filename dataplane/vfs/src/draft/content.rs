@@ -10,7 +10,7 @@ use super::{
     room::Room,
 };
 use crate::{
-    data::{Buffer, Data},
+    read::{Buffer, Data},
     vfs::OpenFile,
 };
 use bytes::Bytes;

@@ -35,7 +35,7 @@ use bytes::Bytes;
 use cache::{Miss, Trust};
 use change_log::MetadataChange;
 use fetch::{FirstLookup, LookedUp};
-use forebay_client::{Error, LocalWorker, Master, Result, Session, Watch, call::error_of};
+use forebay_client::{Error, LocalWriter, Master, Result, Session, Watch, call::error_of};
 use forebay_concurrency::SingleFlight;
 use forebay_proto::{
     attr::xattrs_from_wire,
@@ -412,7 +412,7 @@ impl Namespace {
     }
 
     /// Lets long listings use the disks of a worker on this node, as long as the connection lives.
-    pub(crate) fn spill_through(&self, worker: &Arc<dyn LocalWorker>) {
+    pub(crate) fn spill_through(&self, worker: &Arc<dyn LocalWriter>) {
         self.view.spills.add(worker);
     }
 

@@ -229,7 +229,7 @@ impl Volume {
         );
         let (file, found) = found.map_err(|error| vfs.vanished(ino, error))?;
         if !namespace.is_current(&file).await? {
-            return Err(vfs.stale(&file));
+            return Err(vfs.stale(file.id.ino));
         }
         let place = found.name.map(|name| (found.parent, name));
         let xattrs = vfs.xattrs(&found.attr).await?;

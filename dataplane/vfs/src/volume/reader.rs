@@ -2,8 +2,8 @@
 
 use super::shared::Volume;
 use crate::{
-    data::Data,
     draft::{Changing, Draft, DraftId, Durability, Place, Role, Save, Snapshot},
+    read::Data,
     vfs::OpenFile,
 };
 use forebay_client::{DraftRecord, Error, Result};

@@ -26,7 +26,7 @@ impl Remote {
         let (pieces, mut received) = mpsc::channel(PIECES);
         let received = futures::stream::poll_fn(move |context| received.poll_recv(context));
         let vfs = volume.vfs().clone();
-        let call = tokio::spawn(async move { vfs.remote().put(near, received).await });
+        let call = tokio::spawn(async move { vfs.sources.remote.put(near, received).await });
         let mut remote = Remote {
             pieces,
             call: Some(AbortOnDropHandle::new(call)),

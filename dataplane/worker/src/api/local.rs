@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_client::{
     Changes, DraftRecord, Ensured, Hold, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile,
-    LocalWorker, Reservation, Result, StreamEvent, Upload,
+    LocalReader, LocalWorker, LocalWriter, Reservation, Result, StreamEvent, Upload,
 };
 use forebay_proto::v1::{LocalPut, LocalPutAhead};
 use forebay_types::{FileId, FileRef, Fingerprint, MountId, Tag, WorkerId, object::Receipt};
@@ -45,16 +45,19 @@ impl LocalWorker for LocalSession {
         Ok(self.engine.sources.own)
     }
 
+    fn is_embedded(&self) -> bool {
+        true
+    }
+}
+
+#[async_trait]
+impl LocalReader for LocalSession {
     async fn open(&self, file: &FileRef) -> Result<LocalFile> {
         self.engine.open(self.owner, file).await
     }
 
     async fn open_tagged(&self, id: FileId, tag: Tag) -> Result<LocalFile> {
         self.engine.open_tagged(self.owner, id, tag).await
-    }
-
-    async fn create_spill(&self, mount: MountId) -> Result<File> {
-        self.engine.create_spill(mount).await
     }
 
     async fn ensure(&self, lease: LeaseId, range: Range<u64>) -> Result<Ensured> {
@@ -81,6 +84,21 @@ impl LocalWorker for LocalSession {
 
     fn reuse(&self, lease: LeaseId) {
         self.engine.reuse(self.owner, lease);
+    }
+
+    fn release(&self, lease: LeaseId) {
+        drop(self.engine.leases.remove(self.owner, lease));
+    }
+
+    fn take_events(&self) -> Option<mpsc::Receiver<LeaseEvent>> {
+        self.events.lock().take()
+    }
+}
+
+#[async_trait]
+impl LocalWriter for LocalSession {
+    async fn create_spill(&self, mount: MountId) -> Result<File> {
+        self.engine.create_spill(mount).await
     }
 
     async fn create_draft(&self, mount: MountId) -> Result<File> {
@@ -131,10 +149,6 @@ impl LocalWorker for LocalSession {
         self.engine.dirty.check_successor(lost, present).await
     }
 
-    fn is_embedded(&self) -> bool {
-        true
-    }
-
     async fn kept_drafts(&self) -> Result<Vec<KeptDraft>> {
         self.engine.dirty.kept_drafts().await
     }
@@ -161,13 +175,5 @@ impl LocalWorker for LocalSession {
             .dirty
             .rescue(content, record.into(), reason, false)
             .await
-    }
-
-    fn release(&self, lease: LeaseId) {
-        drop(self.engine.leases.remove(self.owner, lease));
-    }
-
-    fn take_events(&self) -> Option<mpsc::Receiver<LeaseEvent>> {
-        self.events.lock().take()
     }
 }

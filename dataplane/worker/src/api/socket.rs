@@ -5,8 +5,8 @@ use super::local::LocalSession;
 use crate::engine::{Engine, is_single_page};
 use anyhow::Context as _;
 use forebay_client::{
-    Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalWorker, Reservation, Result,
-    StreamEvent,
+    Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalReader as _, LocalWorker as _,
+    LocalWriter as _, Reservation, Result, StreamEvent,
     seqpacket::{Listener, MAX_PACKET, Socket},
 };
 use forebay_proto::v1::{

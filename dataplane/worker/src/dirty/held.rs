@@ -209,7 +209,7 @@ impl Dirty {
         self.forget_draft(content).await.map(|()| true)
     }
 
-    /// See [`forebay_client::LocalWorker::reclaim_draft`]. Without a name, no worker would store it.
+    /// See [`forebay_client::LocalWriter::reclaim_draft`]. Without a name, no worker would store it.
     pub(crate) async fn reclaim(&self, content: Arc<File>) -> Result<bool> {
         match self.table.lock().entries.get_mut(&id_of(&content)?) {
             Some(entry) if matches!(entry.sharing, Sharing::Nobody | Sharing::Replaced(_)) => {

@@ -29,7 +29,7 @@ fn for_holders(row: &PendingFile) -> PendingFile {
 }
 
 impl Dirty {
-    /// See [`forebay_client::LocalWorker::keep_draft`].
+    /// See [`forebay_client::LocalWriter::keep_draft`].
     pub(crate) async fn keep_draft(&self, content: Arc<File>, keep: Keep) -> Result<Option<Hold>> {
         let mounted = self.drafts.written(keep.record.mount).await?;
         let mount = self.drafts.present(keep.record.mount);
@@ -188,7 +188,7 @@ impl Dirty {
         Ok(self.write(content, row, false, copies).await? == Some(true) && has_room)
     }
 
-    /// See [`forebay_client::LocalWorker::sync_draft`].
+    /// See [`forebay_client::LocalWriter::sync_draft`].
     pub(crate) async fn sync(&self, content: Arc<File>) -> Result<bool> {
         self.amend(&content, |row| row.is_durable = true).await
     }
@@ -243,7 +243,7 @@ impl Dirty {
         }
     }
 
-    /// See [`forebay_client::LocalWorker::send_ahead`].
+    /// See [`forebay_client::LocalWriter::send_ahead`].
     pub(crate) async fn send_ahead(
         &self,
         content: Arc<File>,

@@ -26,7 +26,7 @@ impl Drafts {
         self.while_evicting(own, bytes, attempt).await
     }
 
-    /// See [`forebay_client::LocalWorker::reserve`].
+    /// See [`forebay_client::LocalWriter::reserve`].
     pub(crate) async fn reserve(&self, draft: Arc<File>, wanted: Reservation) -> Result<u64> {
         let bytes = wanted.range.end - wanted.range.start;
         // On a disk, this only asks for the free space.

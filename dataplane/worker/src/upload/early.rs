@@ -44,7 +44,7 @@ impl EarlyPuts {
 }
 
 impl Uploads {
-    /// See [`forebay_client::LocalWorker::put_ahead`].
+    /// See [`forebay_client::LocalWriter::put_ahead`].
     pub(crate) fn put_ahead(
         self: &Arc<Self>,
         content: Arc<File>,

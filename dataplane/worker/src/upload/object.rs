@@ -14,7 +14,7 @@ use forebay_ufs::{
 use std::{fs::File, sync::Arc};
 
 impl Uploads {
-    /// See [`forebay_client::LocalWorker::put`].
+    /// See [`forebay_client::LocalWriter::put`].
     pub(crate) async fn put(&self, content: Arc<File>, to: LocalPut) -> Result<Receipt> {
         if let Some(stored) = self.early.finish(&content, &to).await {
             return Ok(stored);

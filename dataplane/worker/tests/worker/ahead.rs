@@ -1,7 +1,7 @@
 //! Small files that are loaded before readers need them.
 
 use crate::support::{MIB, Rig, content, put, until};
-use forebay_client::LocalWorker;
+use forebay_client::LocalReader;
 use forebay_types::{FileRef, MountId};
 use forebay_ufs::memory::{MemStore, Operation};
 use std::{ops::Range, sync::Arc};

@@ -2,7 +2,7 @@
 
 use crate::support::{MIB, MOUNT, Rig, content, pread, put, until};
 use bytes::Bytes;
-use forebay_client::{Ensured, Error, LeaseEvent, LocalFile, LocalWorker};
+use forebay_client::{Ensured, Error, LeaseEvent, LocalFile, LocalReader};
 use forebay_types::{Code, FileRef, MountId};
 use forebay_ufs::memory::{MemStore, Operation};
 use proptest::prelude::*;

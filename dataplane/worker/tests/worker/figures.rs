@@ -1,7 +1,7 @@
 //! Figures for people; run with `--ignored figures --nocapture` on a quiet machine.
 
 use crate::support::{MIB, Rig, content, put};
-use forebay_client::{Ensured, LocalWorker};
+use forebay_client::{Ensured, LocalReader};
 use forebay_service::bandwidth::BandwidthLimiter;
 use forebay_ufs::memory::MemStore;
 use futures::FutureExt;

@@ -4,7 +4,7 @@ use crate::{
     support::{MIB, Rig, content, put, until},
     tap::Tap,
 };
-use forebay_client::{Ensured, LocalWorker};
+use forebay_client::{Ensured, LocalReader};
 use forebay_types::Code;
 use forebay_ufs::memory::{MemStore, Operation};
 use forebay_worker::fill::prefetch::MAX_PIECE;

@@ -1,7 +1,7 @@
 //! Leases and opens in the same process.
 
 use crate::support::{MIB, Rig, content, put};
-use forebay_client::{Ensured, LeaseEvent, LeaseId, LocalWorker};
+use forebay_client::{Ensured, LeaseEvent, LeaseId, LocalReader};
 use forebay_types::Code;
 use forebay_ufs::memory::MemStore;
 use futures::FutureExt;

@@ -2,8 +2,8 @@
 
 use crate::support::{MIB, MOUNT, Rig, content, pread, put, until};
 use forebay_client::{
-    DraftRecord, Ensured, LeaseEvent, LocalWorker, ReadAhead, RemoteReader, SocketWorker,
-    StreamEvent, Upload,
+    DraftRecord, Ensured, LeaseEvent, LocalReader, LocalWriter, ReadAhead, RemoteReader,
+    SocketWorker, StreamEvent, Upload,
 };
 use forebay_proto::v1::{Attr, DraftRow};
 use forebay_rpc::Dialer;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use forebay_cache::{PolicyKind, Store, StoreConfig, TierConfig};
-use forebay_client::{Ensured, LocalFile, LocalWorker, Topology};
+use forebay_client::{Ensured, LocalFile, LocalReader, Topology};
 use forebay_kv::{Kv, MemKv};
 use forebay_rpc::Dialer;
 use forebay_service::Shutdown;

@@ -1,6 +1,6 @@
 //! Files without a name for listings that do not fit into memory: on a tier of the node's worker, or else in `TMPDIR`.
 
-use forebay_client::{Error, LocalWorker, Reservation, Result};
+use forebay_client::{Error, LocalWriter, Reservation, Result};
 use forebay_types::{Code, MountId};
 use parking_lot::Mutex;
 use rustix::fs::fstatfs;
@@ -16,12 +16,12 @@ const TMPFS_MAGIC: u64 = 0x0102_1994;
 
 /// The connections of all volumes to the worker.
 #[derive(Default)]
-pub(in crate::namespace) struct Spills(Mutex<Vec<Weak<dyn LocalWorker>>>);
+pub(in crate::namespace) struct Spills(Mutex<Vec<Weak<dyn LocalWriter>>>);
 
 pub(in crate::namespace) struct Spill {
     pub(super) file: Arc<File>,
     pub(super) length: u64,
-    worker: Option<Arc<dyn LocalWorker>>,
+    worker: Option<Arc<dyn LocalWriter>>,
 }
 
 fn no_room(why: impl Display) -> Error {
@@ -29,7 +29,7 @@ fn no_room(why: impl Display) -> Error {
 }
 
 impl Spills {
-    pub(in crate::namespace) fn add(&self, worker: &Arc<dyn LocalWorker>) {
+    pub(in crate::namespace) fn add(&self, worker: &Arc<dyn LocalWriter>) {
         let mut all = self.0.lock();
         all.retain(|it| it.strong_count() > 0);
         all.push(Arc::downgrade(worker));

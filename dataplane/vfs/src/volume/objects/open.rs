@@ -64,7 +64,7 @@ impl OpenObjects {
         }
         let opened = OpenObject(Arc::new(self.vfs.open_file(id.ino, false).await?));
         if opened.0.handle().file().id != id {
-            return Err(self.vfs.stale(opened.0.handle().file()));
+            return Err(self.vfs.stale(opened.0.handle().file().id.ino));
         }
         // The next reader gets another chance to use the cache.
         if opened.0.handle().lease().is_some() {

@@ -1,6 +1,7 @@
 //! Lets reads wait while a store asks to slow down: a program that maps a file dies of any error.
 
-use crate::{data::Data, handle::ReadHandle, vfs::Vfs};
+use super::{Data, ReadHandle};
+use crate::vfs::Vfs;
 use forebay_client::{
     Error, Result,
     call::{jittered, share},

@@ -33,14 +33,14 @@ fn homes_in(topology: &Topology, found: Option<Attr>) -> FirstHomes {
 impl Vfs {
     /// Whether the masters say that the cluster has no worker.
     pub async fn lacks_workers(&self) -> bool {
-        let topology = self.remote().topology().await;
+        let topology = self.sources.remote.topology().await;
         topology.is_ok_and(|it| it.workers.is_empty())
     }
 
     /// The homes of the first extent of each file below `dir`. A path that leads to no file has none. Files in cached
     /// listings cost no request.
     pub async fn homes(&self, dir: Ino, paths: Vec<Vec<u8>>) -> Result<FileHomes> {
-        let topology = self.remote().topology().await?;
+        let topology = self.sources.remote.topology().await?;
         let find = async |path: Vec<u8>| self.find(dir, &path).await;
         let found = stream::iter(paths)
             .map(|path| find(path).boxed())

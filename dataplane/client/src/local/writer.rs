@@ -1,58 +1,14 @@
-//! The interface to the worker of the same node: calls for control, file descriptors for data.
+//! What writers ask of the worker of their node.
 
 use crate::{DraftRecord, Error, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
 use forebay_proto::v1::{LocalPut, LocalPutAhead};
 use forebay_types::{
-    AccessChange, Address, Code, FileId, FileRef, Fingerprint, MountId, Ranges, ScratchContent,
-    Tag, WorkerId, object::Receipt,
+    AccessChange, Code, FileRef, Fingerprint, MountId, Ranges, ScratchContent, object::Receipt,
 };
 use rustix::fs::{FsWord, fstatfs};
 use std::{fs::File, ops::Range, path::PathBuf, sync::Arc};
-use tokio::sync::mpsc;
-
-/// A lease on a cached file, issued by the worker of this node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct LeaseId(pub u64);
-
-#[derive(Clone, Debug)]
-pub struct LocalFile {
-    /// Protects the file from eviction until [`LocalWorker::release`].
-    pub lease: LeaseId,
-    /// The sparse file; offsets are those of the original file.
-    pub file: Arc<File>,
-    /// All pages are cached and verified: the descriptor may be passed to the kernel.
-    pub whole: bool,
-    pub mount: MountId,
-}
-
-/// How a reader gets a file.
-#[derive(Debug)]
-pub enum Opened {
-    Here(LocalFile),
-    /// The cache of this node would not keep it.
-    Elsewhere(Homes),
-}
-
-/// The workers from which a file is read past the cache of this node.
-#[derive(Debug)]
-pub struct Homes {
-    /// That of this node, on whose behalf they are asked.
-    pub worker: WorkerId,
-    /// The name of its zone.
-    pub zone: String,
-    /// One for each extent.
-    pub addresses: Vec<Address>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ensured {
-    /// In the file.
-    Present,
-    /// The cache cannot take them at the moment: use [`LocalWorker::read`].
-    NotCached,
-}
 
 /// Where content goes that was written on this node.
 #[derive(Clone, Debug)]
@@ -62,7 +18,7 @@ pub struct Upload {
     pub key: Bytes,
     /// What the under store must have there; `None`: nothing.
     pub replaces: Option<Fingerprint>,
-    /// The bytes announced with [`LocalWorker::stream`] have not changed since.
+    /// The bytes announced with [`LocalWriter::stream`] have not changed since.
     pub is_streamed: bool,
     /// No earlier attempt can have stored it, so an object with the same bytes is that of another writer.
     pub is_exclusive: bool,
@@ -130,7 +86,7 @@ pub struct Hold {
 }
 
 impl Hold {
-    /// A larger content may be [reclaimed](LocalWorker::reclaim_draft) for the next edit, …
+    /// A larger content may be [reclaimed](LocalWriter::reclaim_draft) for the next edit, …
     pub const REUSED_ABOVE: u64 = 1 << 20;
     /// … for this long.
     pub const REUSED_WITHIN: std::time::Duration = std::time::Duration::from_secs(3);
@@ -161,77 +117,14 @@ pub struct KeptDraft {
     pub path: Bytes,
 }
 
-/// Events about leases, sent by the worker.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LeaseEvent {
-    /// The worker needs the space: release the lease unless the file is open.
-    Recalled(LeaseId),
-    /// The cached file can no longer be used. Release the lease, and open the file again for the
-    /// next reader, even while others still have it open.
-    Revoked(LeaseId),
-    /// The worker that issued the lease is gone. Only the kernel protects the file now, as long as
-    /// it has it open.
-    Lost(LeaseId),
-    /// A worker is reachable: lost leases can be replaced.
-    Connected,
-}
-
-/// The worker of this node, in the same process or behind its Unix socket.
-///
-/// Futures are ready at the first poll unless there is something to wait for, so a caller may poll
-/// once on its own thread before spawning them.
+/// Gives written content a place on this node, and holds or uploads it.
 #[async_trait]
-pub trait LocalWorker: Send + Sync + 'static {
-    async fn id(&self) -> Result<WorkerId>;
-
-    /// Returns a lease and a descriptor; the file is created without pages if it is not cached.
-    /// `NoSpace` or `Unavailable`: the cache cannot take the file; use [`LocalWorker::read`].
-    /// `NotFound`: the reference has no location, and the file is not completely cached here.
-    async fn open(&self, file: &FileRef) -> Result<LocalFile>;
-
-    /// As [`LocalWorker::open`], for a caller that can read from other workers.
-    async fn open_or_refer(&self, file: &FileRef) -> Result<Opened> {
-        self.open(file).await.map(Opened::Here)
-    }
-
-    /// Counts bytes that were read from [`Homes`]. Never blocks.
-    fn count_streamed(&self, _file: &FileRef, _bytes: u64) {}
-
-    /// Opens a file that is whole here under this tag. After any error, use its reference.
-    async fn open_tagged(&self, _id: FileId, _tag: Tag) -> Result<LocalFile> {
-        Err(Error::new(Code::Unsupported, "the worker knows no tags"))
-    }
-
-    /// Creates a file without a name for a listing of a mount that does not fit into memory. [`LocalWorker::reserve`] must
+pub trait LocalWriter: Send + Sync + 'static {
+    /// Creates a file without a name for a listing of a mount that does not fit into memory. [`LocalWriter::reserve`] must
     /// precede writes.
     async fn create_spill(&self, _mount: MountId) -> Result<File> {
         Err(cannot_write())
     }
-
-    /// Waits until the bytes of `range` are in the file. `Stale`: the file has changed in the under
-    /// store, and the master knows.
-    async fn ensure(&self, lease: LeaseId, range: Range<u64>) -> Result<Ensured>;
-
-    /// As [`LocalWorker::ensure`], but cached pages are first compared with their checksums, and replaced if they are damaged.
-    async fn ensure_intact(&self, lease: LeaseId, range: Range<u64>) -> Result<Ensured> {
-        self.ensure(lease, range).await
-    }
-
-    /// Reads bytes from another worker or the under store, bypassing the cache.
-    async fn read(&self, file: &FileRef, range: Range<u64>) -> Result<Bytes>;
-
-    /// Caches files that will probably be read soon, as far as readers leave room for it. Never blocks.
-    fn load_ahead(&self, _files: Vec<FileRef>) {}
-
-    /// Loads files ahead for a caller that can read from other workers. Returns the files of one page that the cache
-    /// would not keep. For the worker, they count as opened.
-    async fn load_or_refer(&self, files: Vec<FileRef>) -> Vec<(FileRef, Homes)> {
-        self.load_ahead(files);
-        Vec::new()
-    }
-
-    /// Notes that the file of a lease was opened again after its last close, which eviction must know. Never blocks.
-    fn reuse(&self, _lease: LeaseId) {}
 
     /// Creates a file without a name on a disk of this node, for content that is being written. `ReadOnly`: clients
     /// cannot change the mount.
@@ -239,7 +132,7 @@ pub trait LocalWorker: Send + Sync + 'static {
         Err(cannot_write())
     }
 
-    /// Lets the worker upload parts of a file before [`LocalWorker::upload`]. Does not wait for the under store.
+    /// Lets the worker upload parts of a file before [`LocalWriter::upload`]. Does not wait for the under store.
     /// `false`: the worker wants no further events for this content.
     async fn stream(&self, _content: Arc<File>, _event: StreamEvent) -> Result<bool> {
         Err(cannot_write())
@@ -271,7 +164,7 @@ pub trait LocalWorker: Send + Sync + 'static {
         Ok(true)
     }
 
-    /// Lets the worker send changes to other workers before [`LocalWorker::keep_draft`]. Waits for the previous ones. `false`: it
+    /// Lets the worker send changes to other workers before [`LocalWriter::keep_draft`]. Waits for the previous ones. `false`: it
     /// wants no more of this content.
     async fn send_ahead(&self, _content: Arc<File>, _mount: MountId, _changes: Changes) -> bool {
         false
@@ -280,7 +173,7 @@ pub trait LocalWorker: Send + Sync + 'static {
     /// No further [`Changes`] of a series will come. Never blocks.
     fn end_series(&self, _series: u64) {}
 
-    /// Lets the worker start a [`LocalWorker::put`] whose content is still arriving. `false`: it wants no more of these calls.
+    /// Lets the worker start a [`LocalWriter::put`] whose content is still arriving. `false`: it wants no more of these calls.
     async fn put_ahead(&self, _content: Arc<File>, _progress: LocalPutAhead) -> bool {
         false
     }
@@ -293,11 +186,6 @@ pub trait LocalWorker: Send + Sync + 'static {
     /// Fails unless the mount `present` has the path and the store of one that the masters have `lost`.
     async fn check_successor(&self, _lost: MountId, _present: MountId) -> Result<()> {
         Err(cannot_write())
-    }
-
-    /// Whether the worker is in this process, whose successor continues with [`LocalWorker::kept_drafts`].
-    fn is_embedded(&self) -> bool {
-        false
     }
 
     /// What a former process has kept, in the order in which it was written.
@@ -331,12 +219,6 @@ pub trait LocalWorker: Send + Sync + 'static {
     ) -> Result<PathBuf> {
         Err(cannot_write())
     }
-
-    /// Releases a lease. Never blocks.
-    fn release(&self, lease: LeaseId);
-
-    /// The events of all leases. Can be taken once.
-    fn take_events(&self) -> Option<mpsc::Receiver<LeaseEvent>>;
 }
 
 fn cannot_write() -> Error {

@@ -3,7 +3,7 @@
 mod in_order;
 
 use crate::namespace::Namespace;
-use forebay_client::LocalWorker;
+use forebay_client::LocalReader;
 use forebay_proto::v1::following_request::Scope;
 use forebay_types::{FileRef, Ino};
 use in_order::{Advice, InOrder, Question};
@@ -16,12 +16,12 @@ const ANSWER: Duration = Duration::from_secs(5);
 
 pub(crate) struct ReadAhead {
     namespace: Namespace,
-    worker: Arc<dyn LocalWorker>,
+    worker: Arc<dyn LocalReader>,
     readers: Mutex<InOrder>,
 }
 
 impl ReadAhead {
-    pub(crate) fn new(namespace: Namespace, worker: Arc<dyn LocalWorker>) -> Arc<ReadAhead> {
+    pub(crate) fn new(namespace: Namespace, worker: Arc<dyn LocalReader>) -> Arc<ReadAhead> {
         Arc::new(ReadAhead {
             namespace,
             worker,

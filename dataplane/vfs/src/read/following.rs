@@ -1,6 +1,7 @@
 //! Moves the readers of a live file on to versions that only appends have made of theirs (`docs/internals/writing.md`).
 
-use crate::{data::Data, handle::ReadHandle, vfs::Vfs};
+use super::{Data, ReadHandle};
+use crate::vfs::Vfs;
 use forebay_client::Result;
 use forebay_types::Code;
 use std::{ops::Range, sync::Arc, time::Duration};

@@ -1,6 +1,7 @@
 //! Brings files to this node that a program has announced.
 
-use crate::{homes::LOOKUPS, vfs::Vfs};
+use super::homes::LOOKUPS;
+use crate::vfs::Vfs;
 use forebay_client::Result;
 use forebay_types::{FileKind, FileRef, Ino};
 use futures::{FutureExt as _, StreamExt as _, stream};
@@ -9,7 +10,9 @@ impl Vfs {
     /// Has files brought to this node, in their order. Paths that lead to no file below `dir` are left out. Returns when all
     /// have been looked up.
     pub async fn ahead(&self, dir: Ino, paths: Vec<Vec<u8>>) {
-        let Some(hinted) = &self.hinted else { return };
+        let Some(hinted) = &self.sources.hinted else {
+            return;
+        };
         let find = async |path: Vec<u8>| {
             let found = self.reference(dir, &path).await;
             found

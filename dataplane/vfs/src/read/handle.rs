@@ -1,6 +1,7 @@
 //! Open files.
 
-use crate::{throttling::Wait, vfs::OpenFile};
+use super::throttling::Wait;
+use crate::vfs::OpenFile;
 use forebay_client::{HomeReader, Kept, LeaseId};
 use forebay_types::{FileRef, page::PIECE_SIZE};
 use parking_lot::Mutex;
