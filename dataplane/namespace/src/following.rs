@@ -3,6 +3,7 @@
 
 use super::tree::{Namespace, SmallDir};
 use crate::error::{Result, blocking};
+use forebay_ahead::directories::{LISTINGS_FOR_FILES, names_ahead_of};
 use forebay_meta::DirEntry;
 use forebay_proto::v1::following_request::Scope;
 use forebay_types::{Attr, FileKind, FileRef, Ino, MountId, Name};
@@ -14,10 +15,6 @@ const MAX_FILES: usize = 256;
 const PORTION: usize = 128;
 /// A walk ends when it has read this many entries, so that a tree without files costs little.
 const MAX_ENTRIES: usize = 4_096;
-/// Most directories of each level that are listed ahead of a walk.
-const MAX_AHEAD: usize = 32;
-/// Most listings that one request causes.
-const MAX_LISTINGS: usize = 64;
 
 /// The next files, and the small directories on the way to them.
 #[derive(Default)]
@@ -93,7 +90,7 @@ impl Namespace {
         }
         cursor.levels.reverse();
         let ahead = match scope {
-            Scope::Tree => count.div_ceil(2).min(MAX_AHEAD),
+            Scope::Tree => names_ahead_of(count),
             Scope::Directory | Scope::Listed => 0,
         };
         let mut listed = None;
@@ -227,7 +224,7 @@ impl Cursor {
                 }
                 if attr.kind == FileKind::Directory && self.is_listed(attr.ino)? == Some(false) {
                     is_due = true;
-                    if self.started.len() < MAX_LISTINGS && self.started.insert(attr.ino) {
+                    if self.started.len() < LISTINGS_FOR_FILES && self.started.insert(attr.ino) {
                         drop(self.namespace.sync().list_ahead(attr.ino));
                     }
                 }

@@ -59,7 +59,6 @@ mod settle;
 mod strict;
 mod tables;
 mod trees;
-mod walkers;
 mod walks;
 
 pub use freshness::Asker;
@@ -267,7 +266,7 @@ impl Sync {
 
     /// How long an answer about a name may be cached; `None` if the under store must be asked first.
     pub(crate) fn name_now(&self, dir: Ino, name: &Name) -> Result<Option<Duration>> {
-        self.renewals.count_lookup(dir);
+        self.renewals.plans.lock().count_lookup(dir);
         let state = self.context.dir_state(dir)?;
         match self.freshness(dir, &state)? {
             Freshness::Fresh(lease) => Ok(Some(lease)),

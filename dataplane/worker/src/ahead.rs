@@ -7,6 +7,7 @@ use crate::{
     engine::{Engine, is_single_page},
     load::Load,
 };
+use forebay_ahead::Guess;
 use forebay_types::{FileRef, MountId};
 use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
@@ -27,7 +28,7 @@ const AT_ONCE: usize = 48;
 /// The files that a worker loads ahead of readers.
 pub(crate) struct Ahead {
     room: Arc<Semaphore>,
-    small: Mutex<Queues<(FileRef, OwnedSemaphorePermit)>>,
+    small: Mutex<Queues<(FileRef, Guess, OwnedSemaphorePermit)>>,
 }
 
 impl Ahead {
@@ -73,7 +74,7 @@ impl<T> Queues<T> {
 
 impl Engine {
     /// What readers wait for goes first, and files beyond the limit are left out. Never waits.
-    pub(crate) fn load_ahead(self: &Arc<Self>, files: Vec<FileRef>) {
+    pub(crate) fn load_ahead(self: &Arc<Self>, files: Vec<FileRef>, guess: Guess) {
         let files = files.into_iter().filter(|file| {
             self.cached_original(file).is_none() && self.drafts.own_scratch(file).is_none()
         });
@@ -84,7 +85,7 @@ impl Engine {
         let mut queues = self.ahead.small.lock();
         for (file, permit) in small {
             let mount = file.mount;
-            if queues.push(mount, (file, permit)) {
+            if queues.push(mount, (file, guess, permit)) {
                 starting.push(mount);
             }
         }
@@ -94,27 +95,38 @@ impl Engine {
             self.shutdown.spawn(self.clone().load_queued(mount));
         }
         for (file, permit) in large {
-            self.shutdown.spawn(self.clone().load_large(file, permit));
+            self.shutdown
+                .spawn(self.clone().load_large(file, guess, permit));
         }
     }
 
     async fn load_queued(self: Arc<Self>, mount: MountId) {
         let files = iter::from_fn(|| self.ahead.small.lock().pop(mount));
-        let load = async |(file, _permit)| {
+        let load = async |(file, guess, _permit)| {
             if let Some((lease, fill)) = self.join_page(file).await {
                 self.store.expect_reader(lease.file());
-                fill.fetch_ahead().await;
+                fill.fetch_ahead(guess).await;
             }
         };
         stream::iter(files).for_each_concurrent(AT_ONCE, load).await;
     }
 
-    async fn load_large(self: Arc<Self>, file: FileRef, _permit: OwnedSemaphorePermit) {
+    async fn load_large(
+        self: Arc<Self>,
+        file: FileRef,
+        guess: Guess,
+        _permit: OwnedSemaphorePermit,
+    ) {
         // Its reader will fetch ahead by itself, and without a copy.
         if self.sources.homes_for_reader(&file).is_none()
             || self.store.has_spare_room(file.mount, file.size())
         {
-            self.try_load(Load::of(file)).await;
+            let guess = Some(guess);
+            self.try_load(Load {
+                guess,
+                ..Load::of(file)
+            })
+            .await;
         }
     }
 }

@@ -7,14 +7,14 @@ use crate::{
     crowd::Crowds,
     dirty::Dirty,
     draft::Drafts,
-    fill::{Access, FillHandle, Filler, OnStale, prefetch::MAX_PIECE},
+    fill::{Access, FillHandle, Filler, OnStale},
     leases::{LeasedFile, Leases},
     metrics::Metrics,
-    model,
     source::{Reach, Sources, schedule::Urgency},
     upload::Uploads,
 };
 use bytes::{Bytes, BytesMut};
+use forebay_ahead::bytes::{MAX_REQUEST, whole::MIN_HEADER};
 use forebay_cache::{CachedFile, Lease, Store};
 use forebay_client::{Ensured, Error, Homes, LeaseId, LocalFile, Result, disk::Disk};
 use forebay_service::Shutdown;
@@ -27,6 +27,7 @@ use parking_lot::Mutex;
 use quick_cache::{UnitWeighter, sync::Cache};
 use std::{collections::HashSet, fmt, fs::File, ops::Range, path::Path, sync::Arc, time::Duration};
 use tokio_util::task::AbortOnDropHandle;
+use tracing::Instrument as _;
 
 /// Files with at most this many unverified bytes are verified during open; larger ones in the
 /// background.
@@ -184,7 +185,9 @@ impl Engine {
             .filter(|fill| Arc::ptr_eq(fill.file(), file));
         self.sources
             .count_use(file_ref, Use::Open { is_whole: whole });
-        if !whole {
+        if whole {
+            self.filler.payoff.opened_whole(file.id());
+        } else {
             let opens = match cached {
                 0 => &self.metrics.opens_absent,
                 _ => &self.metrics.opens_partial,
@@ -302,7 +305,7 @@ impl Engine {
         if !leased.file_ref.is_located() {
             return Ok(Ensured::NotCached);
         }
-        if let Some(file) = leased.file().filter(|_| range.end > model::MIN_HEADER) {
+        if let Some(file) = leased.file().filter(|_| range.end > MIN_HEADER) {
             let tensors = self.tensors_of(file, &leased).await;
             let is_model_read = tensors.is_some_and(|start| range.end > start);
             if is_model_read || file.treatment().has_footer {
@@ -313,7 +316,9 @@ impl Engine {
         }
         // Who waits for all of a large file at once keeps it from the loss of its object, or is going to change it.
         let wanted_whole = leased.file().filter(|file| {
-            range == (0..file.size()) && file.size() > MAX_PIECE && file.size() <= file.tier_size()
+            range == (0..file.size())
+                && file.size() > MAX_REQUEST
+                && file.size() <= file.tier_size()
         });
         if let Some(file) = wanted_whole {
             self.store.request(file);
@@ -325,9 +330,14 @@ impl Engine {
             .end
             .min(leased.file_ref.size())
             .saturating_sub(range.start);
+        let span = tracing::debug_span!("read", file = %leased.file_ref.id, bytes = ?range);
         let ensured = match wanted_whole {
-            Some(_) => fill.ensure_whole().await?,
-            None => fill.ensure(range.clone(), Access::LOCAL).await?,
+            Some(_) => fill.ensure_whole().instrument(span).await?,
+            None => {
+                fill.ensure(range.clone(), Access::LOCAL)
+                    .instrument(span)
+                    .await?
+            }
         };
         match ensured {
             Ensured::Present => {

@@ -3,26 +3,21 @@
 use crate::{
     activity::Use,
     engine::Engine,
-    fill::{
-        Access, Pattern, joined,
-        prefetch::{FOOTER, MAX_PIECE},
-    },
+    fill::{Access, Pattern, joined},
     source::Reach,
+};
+use forebay_ahead::{
+    Guess,
+    bytes::{MAX_REQUEST, whole},
 };
 use forebay_cache::CachedFile;
 use forebay_client::{Ensured, Error, Result};
 use forebay_service::bandwidth::BandwidthLimiter;
-use forebay_types::{
-    Code, FileId, FileRef,
-    caching::Prefetch,
-    page::{EXTENT_SIZE, page_count},
-};
+use forebay_types::{Code, FileId, FileRef, page::EXTENT_SIZE};
 use std::{ops::Range, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
-/// A file is prefetched completely only if it takes at most one part in this many of its tier.
-const WHOLE_SHARE: u64 = 2;
 /// How long the root of a broadcast waits for a child to ask, and how often it looks.
 const CHILD_PATIENCE: Duration = Duration::from_secs(1);
 const CHILD_POLL: Duration = Duration::from_millis(10);
@@ -40,6 +35,8 @@ pub struct Load {
     pub pin: bool,
     /// When the copy that it is made from was cached; 0: unknown.
     pub cached_s: u32,
+    /// Why a reader is expected.
+    pub guess: Option<Guess>,
 }
 
 impl Load {
@@ -53,6 +50,7 @@ impl Load {
             is_requested: false,
             pin: false,
             cached_s: 0,
+            guess: None,
         }
     }
 }
@@ -96,7 +94,7 @@ impl Engine {
         {
             loaded.cached_before = false;
             while start < end {
-                let next = (start + 1).next_multiple_of(MAX_PIECE).min(end);
+                let next = (start + 1).next_multiple_of(MAX_REQUEST).min(end);
                 if has_children && self.is_root(file.id(), start) {
                     has_children = self.await_children(file, start..next).await;
                     if has_children {
@@ -105,8 +103,10 @@ impl Engine {
                     }
                 }
                 limiter.acquire(next - start, load.bandwidth).await;
+                let until = if load.bandwidth == 0 { end } else { next };
+                let guessed = |guess| Pattern::Guessed(until, guess);
                 let access = Access {
-                    pattern: Pattern::Until(if load.bandwidth == 0 { end } else { next }),
+                    pattern: load.guess.map_or(Pattern::Until(until), guessed),
                     reach: load.reach,
                     urgent: false,
                 };
@@ -154,23 +154,12 @@ impl Engine {
         true
     }
 
-    /// The same where a failure only costs time later.
+    /// Loads a file where a failure only costs time later.
     pub(crate) async fn try_load(self: Arc<Self>, load: Load) {
         let id = load.file.id;
         if let Err(error) = self.load(load, &BandwidthLimiter::default()).await {
             tracing::debug!(file = %id, %error, "cannot load a file ahead");
         }
-    }
-
-    /// Queries skip columns, so their files never become whole, and each open has to ask the under store. The rest is
-    /// fetched if it costs no more than what was read, and the cache has room to spare.
-    fn is_worth_completing(&self, file: &CachedFile) -> bool {
-        let (treatment, cached) = (file.treatment(), file.cached_bytes());
-        let missing = file.size().saturating_sub(cached);
-        treatment.has_footer
-            && treatment.is_admitted
-            && missing <= cached
-            && self.store.has_room_to_complete(file)
     }
 
     /// Starts to fetch what the format or a rule says that the reader of a file will need.
@@ -180,22 +169,15 @@ impl Engine {
         file_ref: &FileRef,
         is_model_read: bool,
     ) -> Option<AbortOnDropHandle<()>> {
-        let (treatment, pages) = (file.treatment(), page_count(file.size()));
-        let fits = || file.size() <= file.tier_size() / WHOLE_SHARE;
-        let is_wanted = treatment.prefetch == Prefetch::Whole
-            || is_model_read
-            || self.is_worth_completing(file);
-        let size = file.size();
-        let whole = (is_wanted && fits()).then_some(0..size);
-        let footer = treatment
-            .has_footer
-            .then(|| size.saturating_sub(FOOTER)..size);
-        let wanted: Vec<_> = footer.into_iter().chain(whole).collect();
-        if wanted.is_empty() || pages <= 1 {
-            return None;
-        }
+        let (guess, bytes) = whole::load(
+            file.treatment(),
+            file.size(),
+            file.tier_size(),
+            is_model_read,
+        )?;
         let load = Load {
-            bytes: wanted,
+            bytes,
+            guess: Some(guess),
             ..Load::of(file_ref.clone())
         };
         let task = self.disk.spawn(self.clone().try_load(load));

@@ -1,6 +1,7 @@
-//! Recognizes the file of a model, and where its tensors start. Programs that only inspect a model read less than that.
+//! Reads the first bytes of an open file, which say whether it is a model.
 
 use crate::{engine::Engine, leases::LeasedFile};
+use forebay_ahead::bytes::whole::{MIN_HEADER, SIGNATURE, header_end};
 use forebay_cache::CachedFile;
 use forebay_types::{FileRef, caching::Prefetch};
 use std::{
@@ -11,27 +12,6 @@ use std::{
     },
 };
 use tokio::sync::OnceCell;
-
-/// Bytes that count as the header of any model, with what the kernel reads ahead of it.
-pub(crate) const MIN_HEADER: u64 = 2 << 20;
-/// The same for GGUF, whose header has the vocabulary and does not state its length.
-const GGUF_HEADER: u64 = 32 << 20;
-/// Longest header that safetensors allows, in bytes.
-const MAX_SAFETENSORS_HEADER: u64 = 100_000_000;
-/// Bytes that identify both formats.
-const SIGNATURE: u64 = 10;
-
-/// Where the header ends, if a file that starts with these bytes is a model.
-fn header_end(start: &[u8], size: u64) -> Option<u64> {
-    match start.split_first_chunk::<8>()? {
-        ([b'G', b'G', b'U', b'F', ..], _) => Some(GGUF_HEADER),
-        (length, b"{\"") => {
-            let length = u64::from_le_bytes(*length);
-            (length <= MAX_SAFETENSORS_HEADER.min(size)).then(|| length + MIN_HEADER)
-        }
-        _ => None,
-    }
-}
 
 /// What the first bytes of an open file say.
 #[derive(Default)]
@@ -76,24 +56,5 @@ impl Engine {
                 .or_else(by_suffix)
         };
         *tensors.get_or_init(find).await
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn models_are_known_by_their_first_bytes() {
-        let tensors = |length: u64| [&length.to_le_bytes()[..], b"{\""].concat();
-        for (start, end) in [
-            (b"GGUF\x03\0\0\0\0\0".to_vec(), Some(GGUF_HEADER)),
-            (tensors(5 << 20), Some(7 << 20)),
-            (tensors(u64::MAX), None),
-            (b"[1, 2,  {\"".to_vec(), None),
-            (b"GGUF".to_vec(), None),
-        ] {
-            assert_eq!(header_end(&start, 1 << 30), end, "{start:?}");
-        }
     }
 }

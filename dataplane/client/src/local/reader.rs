@@ -3,6 +3,7 @@
 use crate::{Error, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
+use forebay_ahead::Guess;
 use forebay_types::{Address, Code, FileId, FileRef, MountId, Tag, WorkerId};
 use std::{fs::File, ops::Range, sync::Arc};
 use tokio::sync::mpsc;
@@ -98,12 +99,12 @@ pub trait LocalReader: Send + Sync + 'static {
     async fn read(&self, file: &FileRef, range: Range<u64>) -> Result<Bytes>;
 
     /// Caches files that will probably be read soon, as far as readers leave room for it. Never blocks.
-    fn load_ahead(&self, _files: Vec<FileRef>) {}
+    fn load_ahead(&self, _files: Vec<FileRef>, _guess: Guess) {}
 
     /// Loads files ahead for a caller that can read from other workers. Returns the files of one page that the cache
     /// would not keep. For the worker, they count as opened.
     async fn load_or_refer(&self, files: Vec<FileRef>) -> Vec<(FileRef, Homes)> {
-        self.load_ahead(files);
+        self.load_ahead(files, Guess::Hint);
         Vec::new()
     }
 

@@ -1,16 +1,12 @@
 //! Reads files of other nodes: pages streamed from their home workers, with read-ahead.
 
 mod budget;
-mod columns;
 mod hinted;
 mod home;
 mod keep;
 mod put;
-mod streams;
 
 pub use budget::ReadAhead;
-pub use columns::Runs;
-use forebay_concurrency::Backoff;
 pub use hinted::Hinted;
 pub use home::HomeReader;
 pub use keep::Kept;
@@ -21,6 +17,8 @@ use crate::{
 };
 use budget::{MountUsage, Reservation};
 use bytes::{Bytes, BytesMut};
+use forebay_ahead::bytes::Planner;
+use forebay_concurrency::Backoff;
 use forebay_proto::v1;
 use forebay_rpc::{Dialer, STREAM_WINDOW};
 use forebay_types::{
@@ -35,7 +33,6 @@ use std::{
     sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
-use streams::Streams;
 use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -81,10 +78,8 @@ struct Files {
 }
 
 /// The read-ahead of one file.
-#[derive(Default)]
 struct FileReadAhead {
-    streams: Streams,
-    runs: Runs,
+    planner: Planner,
     pages: BTreeMap<PageIndex, (PendingPage, Reservation)>,
     used: u64,
 }
@@ -196,35 +191,12 @@ impl Inner {
     fn plan(&self, file: &FileRef, range: &Range<u64>) -> (Option<Vec<PendingPage>>, Vec<Run>) {
         let mut files = self.files.lock();
         let usage = files.usage(file.mount);
-        let ahead = files.entry(file.id);
-        let mut window = ahead.streams.observe(range);
-        if file.is_columnar()
-            && let Some(limit) = ahead.runs.observe(range)
-        {
-            // Whole pages are fetched, which adds up to one at each end.
-            window = window.min(limit.saturating_sub(2 * PAGE_SIZE));
-        }
-        let FileReadAhead { streams, pages, .. } = ahead;
-        pages.retain(|page, _| streams.wants(&bytes_of(*page..page + 1, file.size())));
-        let mut runs = match window {
-            0 => Vec::new(),
-            _ => self.start(
-                file,
-                &usage,
-                pages,
-                pages_of(range.start..range.end + window, file.size()),
-            ),
-        };
-        // Otherwise each read would add one page to the window, with a request of its own.
-        let can_wait = |run: &mut Run| {
-            let bytes = bytes_of(run.pages.clone(), file.size());
-            bytes.start >= range.end
-                && bytes.end < file.size()
-                && bytes.end - bytes.start < (window / 4).min(u64::from(RUN) * PAGE_SIZE)
-        };
-        for page in runs.pop_if(can_wait).into_iter().flat_map(|run| run.pages) {
-            pages.remove(&page);
-        }
+        let FileReadAhead { planner, pages, .. } = files.entry(file);
+        let wanted = planner.read_uncached(range);
+        pages.retain(|page, _| planner.expects(&bytes_of(*page..page + 1, file.size())));
+        let runs = wanted.map_or_default(|wanted| {
+            self.start(file, &usage, pages, pages_of(wanted, file.size()))
+        });
         let pending = pages_of(range.clone(), file.size())
             .map(|page| pages.get(&page).map(|(pending, _)| pending.clone()))
             .collect();
@@ -445,10 +417,10 @@ impl Files {
         self.usage.entry(mount).or_default().clone()
     }
 
-    fn entry(&mut self, file: FileId) -> &mut FileReadAhead {
+    fn entry(&mut self, file: &FileRef) -> &mut FileReadAhead {
         self.clock += 1;
         if self.open.len() >= FILES
-            && !self.open.contains_key(&file)
+            && !self.open.contains_key(&file.id)
             && let Some(oldest) = self
                 .open
                 .iter()
@@ -457,7 +429,12 @@ impl Files {
         {
             self.open.remove(&oldest);
         }
-        let ahead = self.open.entry(file).or_default();
+        let ahead = self.open.entry(file.id).or_insert_with(|| FileReadAhead {
+            // The smallest window keeps all connections to a worker busy.
+            planner: Planner::new(file, 0),
+            pages: BTreeMap::new(),
+            used: 0,
+        });
         ahead.used = self.clock;
         ahead
     }

@@ -7,6 +7,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
+use forebay_ahead::Guess;
 use forebay_proto::v1::{
     DraftRow, LocalEnsure, LocalForget, LocalIdentify, LocalLoad, LocalOpen, LocalPut,
     LocalPutAhead, LocalReclaim, LocalRescue, LocalReserve, LocalSendAhead, LocalStream,
@@ -133,21 +134,19 @@ impl LocalReader for SocketWorker {
         }
     }
 
-    fn load_ahead(&self, files: Vec<FileRef>) {
+    fn load_ahead(&self, files: Vec<FileRef>, guess: Guess) {
         let Some(socket) = self.connection.lock().socket.clone() else {
             return;
         };
         for files in files.chunks(FILES) {
-            let files = files.iter().cloned().map(Into::into).collect();
-            self.tell(socket.clone(), Call::LoadAhead(LocalLoad { files }));
+            self.tell(socket.clone(), Call::LoadAhead(load_of(files, guess)));
         }
     }
 
     async fn load_or_refer(&self, files: Vec<FileRef>) -> Vec<(FileRef, Homes)> {
         let mut referred = Vec::new();
         for batch in files.chunks(FILES) {
-            let files = batch.iter().cloned().map(Into::into).collect();
-            let call = self.call(Call::LoadOrRefer(LocalLoad { files }), None);
+            let call = self.call(Call::LoadOrRefer(load_of(batch, Guess::Hint)), None);
             match timeout(OPEN, call).await {
                 Ok(Ok((mut response, _))) => {
                     referred.extend((0..).zip(batch).filter_map(|(at, file)| {
@@ -351,5 +350,12 @@ impl SocketWorker {
             whole: response.whole,
             mount: MountId(response.mount),
         }))
+    }
+}
+
+fn load_of(files: &[FileRef], guess: Guess) -> LocalLoad {
+    LocalLoad {
+        files: files.iter().cloned().map(Into::into).collect(),
+        guess: guess as u32,
     }
 }

@@ -1,12 +1,8 @@
-//! Lists directories for a walk, and sends the recursive listings that [`walkers`](super::walkers) asks for.
+//! Lists directories for a walk, and sends the recursive listings that its [`History`] asks for.
 
-use super::{
-    Asker, Call, Request, Sync,
-    comparisons::PAGE,
-    tables::is_log,
-    walkers::{FIRST_PAGES, History, MAX_PAGES},
-};
+use super::{Asker, Call, Request, Sync, comparisons::PAGE, tables::is_log};
 use crate::error::{Result, blocking};
+use forebay_ahead::directories::walks::{FIRST_PAGES, History, MAX_PAGES};
 use forebay_types::{
     Ino,
     strict::{Scope, Walker},
@@ -39,7 +35,8 @@ impl Sync {
         let path: Vec<Ino> = levels.iter().rev().map(|(dir, _)| *dir).collect();
         let new = || Ok::<_, Infallible>(Arc::default());
         let Ok(history) = self.histories.0.get_or_insert_with(&walker.process, new);
-        let since = history.lock().visit(&path, walker, call.since);
+        let since = history.lock().visit(&path, walker, call.since.into_std());
+        let since = since.map(Instant::from_std);
         // A query must see every commit that has finished before it.
         let has_commits = levels.iter().flat_map(|(_, name)| name).any(is_log);
         if let Some(since) = since.filter(|_| !has_commits) {
@@ -50,7 +47,7 @@ impl Sync {
             }
         }
         let listed = self.relist(dir, call).await;
-        history.lock().answered(Instant::now());
+        history.lock().answered(Instant::now().into_std());
         listed
     }
 
@@ -60,7 +57,7 @@ impl Sync {
         path: &[Ino],
         call: Call,
     ) -> Result<()> {
-        let ahead = history.lock().wait(path, call.since);
+        let ahead = history.lock().wait(path, call.since.into_std());
         for top in ahead.trees {
             let started = Instant::now();
             let fits = self.fits(top, ahead.pages).await?;
@@ -73,7 +70,7 @@ impl Sync {
                 self.list_tree(top, call).await?;
             }
             let pages = if fits { MAX_PAGES } else { ahead.pages };
-            history.lock().tried(top, pages, started);
+            history.lock().tried(top, pages, started.into_std());
             if fits {
                 break;
             }

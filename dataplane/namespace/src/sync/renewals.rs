@@ -1,4 +1,4 @@
-//! Lists directories in steady use shortly before they are due, so that no reader waits for the store.
+//! Sends the listings that are planned for directories in steady use.
 
 use super::{
     QUICKLY_LISTED, Sync,
@@ -6,70 +6,26 @@ use super::{
     freshness::{early, tolerance},
 };
 use crate::{error::Result, single_flight::Join};
+use forebay_ahead::directories::renewals;
 use forebay_types::{Ino, SyncPolicy};
 use parking_lot::Mutex;
-use std::{
-    collections::HashMap,
-    sync::atomic::{AtomicU64, Ordering::Relaxed},
-    time::Duration,
-};
+use std::time::Duration;
 use tokio::{sync::Semaphore, time::sleep};
 
-/// Directories that wait for their time, and those that are being listed. Others are compared when they are due.
-const MAX_PLANNED: usize = 32_768;
+/// Listings at a time.
 const AT_ONCE: usize = 32;
-/// Listings after a proven use. A reader who shuffles many directories may leave one alone for minutes.
-const ROUNDS: u8 = 3;
-/// Fewer lookups in all planned directories during one round are a look at some files, not a job that reads on.
-const LOOKUPS_OF_A_JOB: u64 = 64;
 /// A shorter interval leaves no time for a listing.
 const MIN_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct Renewals {
-    planned: Mutex<HashMap<Ino, Plan>>,
-    /// Lookups in planned directories.
-    lookups: AtomicU64,
+    pub(super) plans: Mutex<renewals::Renewals>,
     turns: Semaphore,
-}
-
-struct Plan {
-    /// Listings that are left.
-    rounds: u8,
-    /// A name was looked up since the last one.
-    is_used: bool,
-}
-
-impl Renewals {
-    /// A client that visits a directory rarely never holds its listing, so only the leader sees that use.
-    pub(super) fn count_lookup(&self, dir: Ino) {
-        if let Some(plan) = self.planned.lock().get_mut(&dir) {
-            plan.is_used = true;
-            self.lookups.fetch_add(1, Relaxed);
-        }
-    }
-
-    fn take_use(&self, dir: Ino) -> bool {
-        self.planned
-            .lock()
-            .get_mut(&dir)
-            .is_some_and(|plan| std::mem::take(&mut plan.is_used))
-    }
-
-    fn take_round(&self, dir: Ino) -> bool {
-        self.planned
-            .lock()
-            .get_mut(&dir)
-            .filter(|plan| plan.rounds > 0)
-            .map(|plan| plan.rounds -= 1)
-            .is_some()
-    }
 }
 
 impl Default for Renewals {
     fn default() -> Renewals {
         Renewals {
-            planned: Mutex::default(),
-            lookups: AtomicU64::new(0),
+            plans: Mutex::default(),
             turns: Semaphore::new(AT_ONCE),
         }
     }
@@ -93,25 +49,8 @@ impl Sync {
             if self.until_renewal(dir)?.is_none() {
                 continue;
             }
-
-            let (rounds, mut planned) = (
-                if is_proven && self.has_few_pages(dir) {
-                    ROUNDS
-                } else {
-                    1
-                },
-                self.renewals.planned.lock(),
-            );
-            if let Some(plan) = planned.get_mut(&dir) {
-                plan.rounds = rounds.max(plan.rounds);
-            } else if planned.len() < MAX_PLANNED {
-                planned.insert(
-                    dir,
-                    Plan {
-                        rounds,
-                        is_used: false,
-                    },
-                );
+            let is_proven_and_short = is_proven && self.has_few_pages(dir);
+            if self.renewals.plans.lock().plan(dir, is_proven_and_short) {
                 self.shutdown
                     .spawn(self.clone().run_renewals(dir, may_be_long));
             }
@@ -126,16 +65,12 @@ impl Sync {
     }
 
     async fn run_renewals(self, dir: Ino, may_be_long: bool) {
-        let mut lookups_before = None;
+        let plans = &self.renewals.plans;
         while let Ok(Some(pause)) = self.until_renewal(dir) {
             sleep(pause).await;
-            // Lookups of the first round may belong to the only visit.
-            let lookups = self.renewals.lookups.load(Relaxed);
-            let is_job = lookups_before
-                .replace(lookups)
-                .is_some_and(|before| lookups - before >= LOOKUPS_OF_A_JOB);
-            let is_proven = self.renewals.take_use(dir) && is_job && self.has_few_pages(dir);
-            if is_proven && self.keep_fresh(dir, true).is_err() || !self.renewals.take_round(dir) {
+            let is_used = plans.lock().take_use(dir);
+            let is_proven = is_used && self.has_few_pages(dir);
+            if is_proven && self.keep_fresh(dir, true).is_err() || !plans.lock().take_round(dir) {
                 break;
             }
             if let Err(error) = Box::pin(self.renew(dir, may_be_long)).await {
@@ -143,7 +78,7 @@ impl Sync {
                 break;
             }
         }
-        self.renewals.planned.lock().remove(&dir);
+        plans.lock().end(dir);
     }
 
     /// `None`: it gets none.

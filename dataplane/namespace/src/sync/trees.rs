@@ -1,17 +1,8 @@
-//! Listings of whole trees: object stores return everything below a directory as fast as the directory alone, if it fits in
-//! one page.
-//!
-//! That pays for readers of many small directories. So it is tried only once several directories of the same parent are
-//! listed for the first time, and ever more rarely while the trees turn out to be larger than a page.
+//! Splits a recursive listing into those of its directories.
 
 use bytes::Bytes;
-use forebay_types::Ino;
 use forebay_ufs::{ListPage, Object};
-use quick_cache::sync::Cache;
 use std::collections::BTreeMap;
-
-/// Parents that are remembered.
-const REMEMBERED: usize = 10_000;
 
 /// A directory and everything below it.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -81,49 +72,6 @@ impl Tree {
     }
 }
 
-/// Decides which first listings include what is below.
-pub(super) struct Trees {
-    parents: Cache<Ino, Attempts>,
-}
-
-#[derive(Clone, Copy, Default)]
-struct Attempts {
-    /// Listings before the next attempt.
-    pause: u32,
-    /// Trees in a row that were too large.
-    failed: u32,
-}
-
-impl Trees {
-    pub(super) fn new() -> Trees {
-        Trees {
-            parents: Cache::new(REMEMBERED),
-        }
-    }
-
-    /// Counts the first listing of a directory in `parent`. Returns whether to list its whole tree.
-    pub(super) fn pays(&self, parent: Ino) -> bool {
-        let known = self.parents.get(&parent);
-        let attempts = known.unwrap_or_default();
-        let pause = attempts.pause.saturating_sub(1);
-        self.parents.insert(parent, Attempts { pause, ..attempts });
-        known.is_some() && attempts.pause == 0
-    }
-
-    /// Records whether a tree fitted in one page.
-    pub(super) fn tried(&self, parent: Ino, fitted: bool) {
-        let known = self.parents.get(&parent).unwrap_or_default();
-        let attempts = if fitted {
-            Attempts::default()
-        } else {
-            let failed = (known.failed + 1).min(16);
-            let pause = 1 << failed;
-            Attempts { pause, failed }
-        };
-        self.parents.insert(parent, attempts);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -150,24 +98,5 @@ mod tests {
         let (page, below) = below.remove(b"d/b/".as_slice()).unwrap().split();
         assert_eq!(shown(&page), "d/b/x d/b/c/");
         assert_eq!(below.len(), 1);
-    }
-
-    #[test]
-    fn trees_are_tried_after_the_first_sibling_and_more_rarely_while_they_are_large() {
-        let trees = Trees::new();
-        let tries = |count: usize, fits: bool| {
-            let tried = (0..count).filter(|_| {
-                let pays = trees.pays(Ino(1));
-                if pays {
-                    trees.tried(Ino(1), fits);
-                }
-                pays
-            });
-            tried.count()
-        };
-        assert_eq!(tries(1, true), 0);
-        assert_eq!(tries(10, true), 10);
-        assert_eq!(tries(1000, false), 9);
-        assert!(!trees.pays(Ino(2)));
     }
 }

@@ -13,9 +13,9 @@ use super::{
     change_log::{ChangeLog, MetadataChange, UNKNOWN_INDEX},
     listing::{Leased, Listing, table::Listings},
 };
+use forebay_ahead::directories::lookups::Misses;
 use forebay_client::Result;
 use forebay_types::{Attr, FileKind, FileRef, Ino, Name, Tag};
-use misses::Misses;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use std::{
@@ -28,8 +28,6 @@ use std::{
 };
 
 mod misses;
-
-pub(super) use misses::{BATCH, Miss, PREFETCHED};
 
 /// Changing directories of which absent names (up to 300 KB each) and the journal index are remembered.
 const CHANGING: usize = 16;

@@ -64,7 +64,7 @@ impl View {
             Err(error) => (Err(error), None),
         };
         if listing.is_none() {
-            self.cache.set_large(parent);
+            self.cache.with_misses(parent, |it| it.is_large = true);
         }
         FirstLookup {
             name,

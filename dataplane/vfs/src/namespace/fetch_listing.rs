@@ -2,10 +2,11 @@
 
 use super::{
     Leased, Listing,
-    cache::{BATCH, PREFETCHED, Trust},
+    cache::Trust,
     listing::{names::Names, spill::Spill},
     view::View,
 };
+use forebay_ahead::directories::lookups::BATCH;
 use forebay_client::{Error, Result, Voter};
 use forebay_proto::v1::{ReadDirRequest, ReadDirResponse};
 use forebay_types::{Code, FileRef, Ino, MountId, Name, Tag, strict::Walker};
@@ -184,8 +185,8 @@ impl View {
             .then(|| self.put(parts, mark, asked))
             .flatten();
         // A long directory that keeps changing is not worth it either.
-        if names > limit.min(PREFETCHED) && fetched.as_ref().is_none_or(|it| it.valid.is_zero()) {
-            self.cache.set_tried(dir, limit);
+        if fetched.as_ref().is_none_or(|it| it.valid.is_zero()) {
+            self.cache.with_misses(dir, |it| it.wasted(limit, names));
         }
         Ok(fetched)
     }

@@ -32,14 +32,18 @@ pub(crate) use notices::Writer;
 pub use view::{Barrier, Invalidation};
 
 use bytes::Bytes;
-use cache::{Miss, Trust};
+use cache::Trust;
 use change_log::MetadataChange;
 use fetch::{FirstLookup, LookedUp};
+use forebay_ahead::{
+    directories::lookups::Miss,
+    files::{Directory, Scope},
+};
 use forebay_client::{Error, LocalWriter, Master, Result, Session, Watch, call::error_of};
 use forebay_concurrency::SingleFlight;
 use forebay_proto::{
     attr::xattrs_from_wire,
-    v1::{self, following_request::Scope},
+    v1::{self, following_request},
 };
 use forebay_types::{Addresses, Attr, Code, FileRef, Ino, Name, Tag, Xattrs, strict::Walker};
 use std::{
@@ -277,7 +281,9 @@ impl Namespace {
             needs_store: is_strict && !(strictly && is_own.load(Relaxed)),
         };
         let mark = view.cache.mark();
-        let mut missed = view.cache.missed(parent, Instant::now());
+        let mut missed = view
+            .cache
+            .with_misses(parent, |it| it.count(Instant::now()));
         if view
             .cache
             .renewable(parent, Instant::now())
@@ -471,6 +477,11 @@ impl Namespace {
         self.view.cache.following(ino, count, Instant::now())
     }
 
+    /// The directory of a file, if that is small and its listing is cached.
+    pub(crate) fn small_directory_of(&self, ino: Ino) -> Option<Directory> {
+        self.view.cache.small_directory_of(ino)
+    }
+
     /// Up to `count` files after a file. To open them, no master has to be asked again.
     pub(crate) async fn following(
         &self,
@@ -479,6 +490,11 @@ impl Namespace {
         scope: Scope,
     ) -> Result<Vec<FileRef>> {
         let (mark, now) = (self.view.cache.mark(), Instant::now());
+        let scope = match scope {
+            Scope::Directory => following_request::Scope::Directory,
+            Scope::Listed => following_request::Scope::Listed,
+            Scope::Tree => following_request::Scope::Tree,
+        };
         let request = v1::FollowingRequest {
             ino: ino.0,
             count: count as u32,

@@ -2,15 +2,15 @@
 
 use super::throttling::Wait;
 use crate::vfs::OpenFile;
+use forebay_ahead::files::Scan;
 use forebay_client::{HomeReader, Kept, LeaseId};
-use forebay_types::{FileRef, page::PIECE_SIZE};
+use forebay_types::FileRef;
 use parking_lot::Mutex;
 use std::{
     fs::File,
-    ops::Range,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicBool, Ordering},
     },
 };
 
@@ -23,8 +23,8 @@ pub struct ReadHandle {
     stale: AtomicBool,
     /// The worker no longer answers for the cached file.
     is_distrusted: AtomicBool,
-    /// Of a columnar file: up to where it was read without a gap.
-    scanned: AtomicU64,
+    /// Of a columnar file.
+    pub(super) scan: Scan,
     /// Of a live file: a version that starts with this one.
     later: Mutex<Option<Arc<OpenFile>>>,
     pub(crate) wait: Mutex<Wait>,
@@ -61,7 +61,7 @@ impl ReadHandle {
             source,
             stale: AtomicBool::new(false),
             is_distrusted: AtomicBool::new(false),
-            scanned: AtomicU64::new(0),
+            scan: Scan::default(),
             later: Mutex::default(),
             wait: Mutex::default(),
             kept: Mutex::default(),
@@ -125,15 +125,6 @@ impl ReadHandle {
         self.file.is_columnar()
             && !matches!(self.source, Source::Passthrough)
             && self.whole_file().is_none()
-    }
-
-    /// Records a read. Returns `true` once, when the first half of the file has been read without a gap.
-    pub(crate) fn proves_scan(&self, read: &Range<u64>) -> bool {
-        let extend = |end: u64| (read.start < end + PIECE_SIZE).then_some(end.max(read.end));
-        let before = self
-            .scanned
-            .try_update(Ordering::Relaxed, Ordering::Relaxed, extend);
-        before.is_ok_and(|before| (before..read.end).contains(&(self.file.size() / 2)))
     }
 
     /// Makes each further read ask the worker, which has lost or revoked the lease.

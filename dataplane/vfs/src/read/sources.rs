@@ -84,7 +84,7 @@ impl Sources {
     pub(crate) fn note_read(&self, handle: &ReadHandle, range: &Range<u64>) {
         if let Some(ahead) = &self.ahead
             && handle.is_fetched_by_column()
-            && handle.proves_scan(range)
+            && handle.scan.is_proven_by(range, handle.file().size())
         {
             ahead.opened(handle.file().id.ino, true);
         }

@@ -3,6 +3,7 @@
 use crate::engine::Engine;
 use async_trait::async_trait;
 use bytes::Bytes;
+use forebay_ahead::Guess;
 use forebay_client::{
     Changes, DraftRecord, Ensured, Hold, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile,
     LocalReader, LocalWorker, LocalWriter, Reservation, Result, StreamEvent, Upload,
@@ -78,8 +79,8 @@ impl LocalReader for LocalSession {
         self.engine.read(file, range).await
     }
 
-    fn load_ahead(&self, files: Vec<FileRef>) {
-        self.engine.load_ahead(files);
+    fn load_ahead(&self, files: Vec<FileRef>, guess: Guess) {
+        self.engine.load_ahead(files, guess);
     }
 
     fn reuse(&self, lease: LeaseId) {

@@ -20,6 +20,7 @@ use std::{
     os::unix::fs::FileExt,
     sync::Arc,
 };
+use tracing::Instrument as _;
 
 /// Message size for a completely cached file, in bytes.
 const CHUNK: u64 = 1 << 20;
@@ -122,12 +123,14 @@ impl ReadStream {
 
     /// `verify`: damaged pages count as not cached.
     pub(crate) fn pieces(self, verify: bool) -> impl Stream<Item = Result<Bytes>> + Send {
-        futures::stream::try_unfold(self, move |mut stream| async move {
+        let span = tracing::debug_span!("read", file = %self.file_ref.id, bytes = ?self.range);
+        let next = move |mut stream: ReadStream| async move {
             if verify {
                 stream.verify_next_page().await?;
             }
             Ok(stream.next().await?.map(|piece| (piece, stream)))
-        })
+        };
+        futures::stream::try_unfold(self, move |stream| next(stream).instrument(span.clone()))
     }
 
     async fn verify_next_page(&mut self) -> Result<()> {

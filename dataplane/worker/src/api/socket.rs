@@ -4,6 +4,7 @@
 use super::local::LocalSession;
 use crate::engine::{Engine, is_single_page};
 use anyhow::Context as _;
+use forebay_ahead::Guess;
 use forebay_client::{
     Ensured, Error, Keep, LeaseEvent, LeaseId, LocalFile, LocalReader as _, LocalWorker as _,
     LocalWriter as _, Reservation, Result, StreamEvent,
@@ -138,8 +139,8 @@ impl Connection {
             }
             Some(Call::LoadAhead(load)) => {
                 let files = load.files.into_iter().map(FileRef::try_from);
-                self.session
-                    .load_ahead(files.filter_map(std::result::Result::ok).collect());
+                let guess = Guess::ALL.get(load.guess as usize).unwrap_or(&Guess::Hint);
+                self.session.load_ahead(files.flatten().collect(), *guess);
                 return None;
             }
             Some(Call::Reuse(reuse)) => {
@@ -255,7 +256,7 @@ impl Connection {
                 None => loaded.push(file),
             }
         }
-        engine.load_ahead(loaded);
+        engine.load_ahead(loaded, Guess::Hint);
         Ok((response, None))
     }
 

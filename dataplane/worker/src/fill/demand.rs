@@ -1,16 +1,13 @@
 //! The reader's side of a fill: starts the page fills that a range needs, and waits for them.
 
 use super::{
-    Access, FillHandle, FillState, Pattern, RunningFill,
+    Access, FillHandle, Pattern, RunningFill,
     page_fill::{FillOutcome, PageFill, plan_fills},
-    prefetch::{Advice, FOOTER, LEAST_MISS, MAX_PIECE, max_window},
 };
+use forebay_ahead::{Guess, bytes::Cached};
 use forebay_cache::CachedFile;
 use forebay_client::{Ensured, Error, Result};
-use forebay_types::{
-    Code, PAGE_SIZE,
-    page::{PIECE_SIZE, aligned, pages_of},
-};
+use forebay_types::{Code, PAGE_SIZE, page::pages_of};
 use futures::FutureExt as _;
 use std::{
     ops::Range,
@@ -18,6 +15,7 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::time::sleep;
+use tracing::Instrument as _;
 
 /// Page fills per file, queued ones included, beyond which there is no read-ahead.
 const MAX_FILLS: usize = 64;
@@ -60,8 +58,9 @@ impl FillHandle {
 
     /// Fetches a file of one page before a reader needs it. The fetch gets no task of its own, and ends with this
     /// future.
-    pub(crate) async fn fetch_ahead(&self) {
+    pub(crate) async fn fetch_ahead(&self, guess: Guess) {
         let access = Access {
+            pattern: Pattern::Guessed(self.file().size(), guess),
             urgent: false,
             ..Access::LOCAL
         };
@@ -157,7 +156,7 @@ impl FillHandle {
         for fill in plan.new {
             // The caller may poll outside of the runtime.
             let _runtime = self.filler.disk.enter();
-            let mut running = Box::pin(fill.run(access.reach));
+            let mut running = Box::pin(fill.run(access.reach).in_current_span());
             // The first poll sends the request: a reader of a small file need not wait for another thread.
             let is_hurried = access.urgent && self.file().size() <= PAGE_SIZE;
             if !is_hurried || (&mut running).now_or_never().is_none() {
@@ -167,61 +166,22 @@ impl FillHandle {
         Ok(plan.awaited)
     }
 
-    /// The bytes to fetch for a read, and what to fetch ahead. Both are whole pages, or pieces for a query.
-    fn advise(
-        &self,
-        state: &mut FillState,
-        read: &Range<u64>,
-        pattern: Pattern,
-    ) -> (Range<u64>, Advice) {
-        let size = self.file().size();
-        let max_window = max_window(self.filler.sources.memory);
-        let has_pieces = self.file_fill().file_ref.is_columnar();
-        let (unit, advice) = match pattern {
-            Pattern::Observed => match has_pieces.then(|| state.runs.observe(read)).flatten() {
-                Some(window) => {
-                    let mut advice = Advice::in_columns(read, window.min(max_window));
-                    if !self.file().absent(read.clone()).is_empty() {
-                        advice.ahead.end = advice.ahead.end.max(read.start + LEAST_MISS);
-                    }
-                    (PIECE_SIZE, advice)
-                }
-                None => (PAGE_SIZE, state.streams.access(read.clone(), size)),
-            },
-            Pattern::Until(end) => {
-                let end = in_order(read.end, end.min(size), max_window);
-                if has_pieces {
-                    (PIECE_SIZE, Advice::until(read, end))
-                } else {
-                    let ahead = read.end..end;
-                    (
-                        PAGE_SIZE,
-                        Advice {
-                            ahead,
-                            piece: MAX_PIECE,
-                        },
-                    )
-                }
-            }
-        };
-        let footer = size.saturating_sub(FOOTER);
-        let wanted = if has_pieces && pattern == Pattern::Observed && read.start >= footer {
-            footer..size
-        } else {
-            read.clone()
-        };
-        let wanted = aligned(wanted, unit, size);
-        let ahead = aligned(advice.ahead, unit, size);
-        let ahead = ahead.start.max(wanted.end)..ahead.end;
-        (wanted, Advice { ahead, ..advice })
-    }
-
     fn plan(&self, range: &Range<u64>, access: Access) -> Result<Plan> {
         let file_fill = self.file_fill();
         let mut state = file_fill.state.lock();
-        let (wanted, advice) = self.advise(&mut state, range, access.pattern);
-        let missing = file_fill.file.absent(wanted.clone());
-        if missing.is_empty() && advice.ahead.is_empty() {
+        let mut plan = match access.pattern {
+            Pattern::Observed => state.planner.read(range, self),
+            Pattern::Until(end) | Pattern::Guessed(end, _) => state.planner.read_until(range, end),
+        };
+        let id = file_fill.file.id();
+        let wanted = &plan.wanted;
+        if let Pattern::Guessed(_, guess) = access.pattern {
+            plan.guess = Some(guess);
+        } else if access.urgent {
+            self.filler.payoff.read(id, wanted);
+        }
+        let missing = self.absent(wanted.clone());
+        if missing.is_empty() && plan.ahead.is_empty() {
             return Ok(Plan::default());
         }
         if state
@@ -231,26 +191,30 @@ impl FillHandle {
             if missing.is_empty() {
                 return Ok(Plan::default());
             }
-            return Err(Error::new(
-                Code::Stale,
-                format!(
-                    "file {} has changed in the under store",
-                    file_fill.file.id()
-                ),
-            ));
+            let text = format!("file {id} has changed in the under store");
+            return Err(Error::new(Code::Stale, text));
         }
-        let mut absent = missing.clone();
-        if state.fills.len() < MAX_FILLS {
-            absent.extend(file_fill.file.absent(advice.ahead));
-        }
-        let busy: Vec<_> = state.fills.iter().map(|f| f.bytes.clone()).collect();
-        let started: Vec<Arc<PageFill>> = plan_fills(&absent, &busy, advice.piece)
+        let ahead = plan
+            .ahead
             .into_iter()
-            .map(|bytes| {
-                let urgent = access.urgent && bytes.start < wanted.end;
-                Arc::new(PageFill::new(bytes, urgent))
-            })
-            .collect();
+            .filter(|_| state.fills.len() < MAX_FILLS);
+        let absent = missing
+            .iter()
+            .cloned()
+            .chain(ahead.flat_map(|it| self.absent(it)));
+        // A reader does not wait for the bytes before its own.
+        let (after, before): (Vec<_>, Vec<_>) = absent.partition(|it| it.start >= wanted.start);
+        let busy: Vec<_> = state.fills.iter().map(|f| f.bytes.clone()).collect();
+        let requests = [after, before].map(|absent| plan_fills(&absent, &busy, plan.split));
+        let start = |bytes: Range<u64>| {
+            let is_read = access.urgent && wanted.contains(&bytes.start);
+            let unasked = if is_read { wanted.end } else { bytes.start }..bytes.end;
+            if let Some(guess) = plan.guess.filter(|_| !unasked.is_empty()) {
+                self.filler.payoff.fetched(id, unasked, guess);
+            }
+            Arc::new(PageFill::new(bytes, is_read))
+        };
+        let started: Vec<_> = requests.into_iter().flatten().map(start).collect();
         state.fills.extend(started.iter().cloned());
         // A fill that has just completed may still be listed; waiting for it costs nothing.
         let overlaps = |f: &PageFill| {
@@ -281,12 +245,12 @@ impl FillHandle {
     }
 }
 
-/// Where read-ahead ends for a caller who reads everything from `from` up to `end` in order.
-fn in_order(from: u64, end: u64, window: u64) -> u64 {
-    let reach = from.next_multiple_of(PAGE_SIZE) + window;
-    if reach >= end {
-        end.max(from)
-    } else {
-        reach - reach % MAX_PIECE
+impl Cached for FillHandle {
+    fn absent(&self, bytes: Range<u64>) -> Vec<Range<u64>> {
+        self.file().absent(bytes)
+    }
+
+    fn has_room(&self) -> bool {
+        self.file().treatment().is_admitted && self.filler.store.has_room_to_complete(self.file())
     }
 }

@@ -11,8 +11,9 @@ use crate::{
     source::{Fetch, Reach, Sources},
 };
 use bytes::Bytes;
+use forebay_ahead::{Guess, bytes::Planner};
 use forebay_cache::{CachedFile, PageWriter, Store};
-use forebay_client::{Error, Result, disk::Disk, read::Runs};
+use forebay_client::{Error, Result, disk::Disk};
 use forebay_service::Shutdown;
 use forebay_types::{Code, FileId, FileRef, MountId, PAGE_SIZE, page::EXTENT_SIZE};
 use futures::{
@@ -22,7 +23,7 @@ use futures::{
 pub(crate) use page_fill::joined;
 use page_fill::{FillOutcome, PageFill};
 use parking_lot::Mutex;
-use prefetch::Streams;
+use payoff::Payoff;
 use quick_cache::sync::Cache;
 use std::{
     collections::{BTreeSet, HashMap},
@@ -39,7 +40,7 @@ use touch::Touches;
 
 mod demand;
 mod page_fill;
-pub mod prefetch;
+mod payoff;
 mod touch;
 
 /// Largest write to the disk, in bytes.
@@ -86,6 +87,8 @@ pub enum Pattern {
     Observed,
     /// Everything up to this offset will be read in order.
     Until(u64),
+    /// Nobody has asked for the bytes, which are fetched in order up to this offset.
+    Guessed(u64, Guess),
 }
 
 impl Access {
@@ -111,6 +114,7 @@ pub struct Filler {
     /// Files of renamed directories. Their readers go on with the references that they have.
     moved: Cache<FileId, Arc<FileRef>>,
     touches: Touches,
+    pub(crate) payoff: Payoff,
     room: Notify,
     /// Until then, no fill waits for space, because the last one did so in vain.
     /// Per mount, because the limit of one tenant says nothing about the room for others.
@@ -135,8 +139,7 @@ struct FileFill {
 
 struct FillState {
     fills: Vec<Arc<PageFill>>,
-    streams: Streams,
-    runs: Runs,
+    planner: Planner,
     stale_until: Option<Instant>,
     /// The extents from which something was fetched. Their homes count the first request as a use.
     extents: BTreeSet<u64>,
@@ -199,6 +202,7 @@ impl Filler {
             store,
             sources,
             disk,
+            payoff: Payoff::new(metrics.clone()),
             metrics,
             shutdown,
             on_stale,
@@ -219,8 +223,7 @@ impl Filler {
             _ => {
                 let state = Mutex::new(FillState {
                     fills: Vec::new(),
-                    streams: Streams::new(prefetch::max_window(self.sources.memory)),
-                    runs: Runs::default(),
+                    planner: Planner::new(file_ref, self.sources.memory),
                     stale_until: None,
                     extents: BTreeSet::new(),
                 });

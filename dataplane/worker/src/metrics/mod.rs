@@ -1,11 +1,13 @@
 //! Counters and gauges of the worker, for Prometheus and for the master.
 
+use forebay_ahead::Guess;
 use forebay_cache::{Store, TierStatus};
 use forebay_proto::v1::WorkerCounters;
 use prometheus_client::{
     collector::Collector,
-    encoding::{DescriptorEncoder, EncodeMetric},
+    encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder},
     metrics::{
+        MetricType,
         counter::Counter,
         gauge::{ConstGauge, Gauge},
     },
@@ -36,6 +38,12 @@ pub struct Metrics {
     pub bytes_read: Counter,
     /// Bytes received from under stores for readers, with read-ahead.
     pub bytes_missed: Counter,
+    /// Bytes that were requested before a reader asked for them, by [`Guess`].
+    pub ahead_fetched: [Counter; Guess::ALL.len()],
+    /// Those of them that were read.
+    pub ahead_used: [Counter; Guess::ALL.len()],
+    /// Requests to under stores that were sent again because they were far slower than others.
+    pub slow_requests: Counter,
     /// Opens of completely cached files.
     pub opens_whole: Counter,
     /// Opens of partly cached files.
@@ -120,6 +128,21 @@ impl Metrics {
             "Bytes that the scrub has compared with their checksums",
             &self.scrubbed_bytes,
         );
+        for (name, help, counters) in [
+            (
+                "ahead",
+                "Bytes requested before a reader asked for them, by `guess`",
+                &self.ahead_fetched,
+            ),
+            (
+                "ahead_used",
+                "Those bytes that were then read, by `guess`; an open of a completely cached file reads all of it",
+                &self.ahead_used,
+            ),
+        ] {
+            let by_guess = ByGuess(counters.clone());
+            worker.register_with_unit(name, help, Unit::Bytes, by_guess);
+        }
         let mut count =
             |name, help, counter: &Counter| worker.register(name, help, counter.clone());
         count(
@@ -168,6 +191,11 @@ impl Metrics {
             &self.peer_failures,
         );
         count(
+            "slow_requests",
+            "Requests to under stores that were sent again, because they were far slower than others",
+            &self.slow_requests,
+        );
+        count(
             "stale_fills",
             "Fills that found the file changed in the under store",
             &self.stale_fills,
@@ -206,6 +234,23 @@ impl Metrics {
             bytes_missed: self.bytes_missed.get(),
             unsent_files: store.unsent.count(),
         }
+    }
+}
+
+/// A counter for each [`Guess`].
+#[derive(Debug)]
+struct ByGuess([Counter; Guess::ALL.len()]);
+
+impl EncodeMetric for ByGuess {
+    fn encode(&self, mut encoder: MetricEncoder<'_>) -> Result<(), std::fmt::Error> {
+        for (guess, counter) in Guess::ALL.iter().zip(&self.0) {
+            counter.encode(encoder.encode_family(&[("guess", guess.name())])?)?;
+        }
+        Ok(())
+    }
+
+    fn metric_type(&self) -> MetricType {
+        MetricType::Counter
     }
 }
 

@@ -174,6 +174,7 @@ impl Fetch {
         if let Some(permit) = &mut self.permit {
             permit.ask();
         }
+        tracing::trace!(source = ?step, range = ?self.range, "requesting");
         let opened = match &step {
             Step::Peer(_, address, ask) => Box::pin(self.ask_peer(address, *ask)).await,
             Step::Origin => self.ask_origin().await,

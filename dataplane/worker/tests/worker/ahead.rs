@@ -1,6 +1,7 @@
 //! Small files that are loaded before readers need them.
 
 use crate::support::{MIB, Rig, content, put, until};
+use forebay_ahead::Guess;
 use forebay_client::LocalReader;
 use forebay_types::{FileRef, MountId};
 use forebay_ufs::memory::{MemStore, Operation};
@@ -27,7 +28,7 @@ async fn a_reader_shares_a_running_request_and_overtakes_waiting_ones() {
     let files = files(&store, 0..300).await;
     let rig = Rig::new(Arc::new(store.clone()), 100 * MIB);
     store.stall(Operation::Read);
-    rig.local.load_ahead(files.clone());
+    rig.local.load_ahead(files.clone(), Guess::Hint);
     until("the first are asked for", || store.reads().len() >= 48).await;
     let running = files.iter().position(|file| file.key == store.reads()[0].0);
     let mut opened = Vec::new();
@@ -55,7 +56,8 @@ async fn a_stalled_mount_does_not_hold_up_the_files_of_another() {
     let wanted = files(&other, 300..400).await.into_iter();
     let wanted: Vec<_> = wanted.map(|file| FileRef { mount, ..file }).collect();
     stalled.stall(Operation::Read);
-    rig.local.load_ahead([&waiting[..], &wanted].concat());
+    rig.local
+        .load_ahead([&waiting[..], &wanted].concat(), Guess::Hint);
     until_cached(&rig, &wanted).await;
     stalled.resume();
     until_cached(&rig, &waiting).await;

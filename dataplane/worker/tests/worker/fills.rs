@@ -4,10 +4,10 @@ use crate::{
     support::{MIB, Rig, content, put, until},
     tap::Tap,
 };
+use forebay_ahead::bytes::MAX_REQUEST;
 use forebay_client::{Ensured, LocalReader};
 use forebay_types::Code;
 use forebay_ufs::memory::{MemStore, Operation};
-use forebay_worker::fill::prefetch::MAX_PIECE;
 use futures::{FutureExt, future::join_all};
 use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 use tokio::time::timeout;
@@ -17,7 +17,7 @@ fn asked(store: &MemStore) -> HashMap<u64, usize> {
     let mut pages = HashMap::new();
     for (_, range) in store.reads() {
         assert!(
-            range.end - range.start <= MAX_PIECE,
+            range.end - range.start <= MAX_REQUEST,
             "{range:?} is too large a request"
         );
         for page in range.start / MIB..range.end.div_ceil(MIB) {

@@ -254,7 +254,10 @@ fn fuzz_packets_to_a_worker() {
             ..v1::LocalUpload::default()
         })),
         packet(Call::Adopt(file.clone())),
-        packet(Call::LoadAhead(v1::LocalLoad { files: vec![file] })),
+        packet(Call::LoadAhead(v1::LocalLoad {
+            guess: u32::MAX,
+            files: vec![file],
+        })),
     ];
     let (path, content) = (
         scene.world.dir.path().join("thief.sock"),

@@ -7,6 +7,7 @@ use crate::{
 };
 use forebay_testkit::s3::{Effect, Fault, Op};
 use std::fs::{self, File};
+use std::os::unix::fs::FileExt as _;
 
 fn cached(cluster: &Cluster, path: &str) -> u64 {
     let copies = cluster.copies(path).into_iter();
@@ -108,35 +109,27 @@ fn footers_are_fetched_when_opened_and_models_when_a_tensor_is_read() {
 }
 
 #[test]
-fn a_table_of_which_most_was_read_is_completed_and_then_opens_without_the_store() {
+fn a_table_of_which_many_columns_are_read_is_completed_and_then_opens_without_the_store() {
+    const CHUNK: u64 = 128 << 10;
     let world = World::new();
-    // How many of its 20 pages are read, from the end, so that nothing is read ahead.
-    let files = [
-        ("other.bin", 14),
-        ("narrow.parquet", 6),
-        ("wide.parquet", 14),
-    ];
-    let contents = files.map(|(name, _)| world.put(name, 1, 20 * MIB));
+    // Of how many chunks one is read.
+    let files = [("narrow.parquet", 12), ("wide.parquet", 2)];
+    let contents = files.map(|(name, _)| world.put(name, 1, 24 * MIB));
     let cluster = Cluster::start(world, 1, 256 * MIB, &["sync=1h"]);
-    for (name, pages) in files {
-        for page in (20 - pages..20).rev() {
-            let page = page * MIB..(page + 1) * MIB;
-            // A whole page of a table, and of the other file a byte that brings its page.
-            let (start, length) = match name {
-                "other.bin" => (page.start + MIB / 2, 1),
-                _ => (page.start, MIB as usize),
-            };
-            read_range(&cluster.at(0, name), start, length).unwrap();
+    for (name, distance) in files {
+        let file = File::open(cluster.at(0, name)).unwrap();
+        for chunk in (1..24 * MIB / CHUNK).step_by(distance) {
+            let mut bytes = vec![0; CHUNK as usize];
+            file.read_exact_at(&mut bytes, chunk * CHUNK).unwrap();
         }
     }
     eventually("only the wide table is completed", PATIENCE, || {
-        let _open = files.map(|(name, _)| File::open(cluster.at(0, name)).unwrap());
-        files.map(|(name, _)| cached(&cluster, &format!("/{name}")) / MIB) == [14, 6, 20]
+        files.map(|(name, _)| cached(&cluster, &format!("/{name}")) / MIB) == [2, 24]
     });
     let requests = || cluster.world.server.stats().requests();
     let before = requests();
-    assert_same(&cluster.at(0, "wide.parquet"), &contents[2]);
-    assert_eq!((requests(), cluster.fetched()), (before, 40 * MIB));
+    assert_same(&cluster.at(0, "wide.parquet"), &contents[1]);
+    assert_eq!(requests(), before);
 }
 
 #[test]

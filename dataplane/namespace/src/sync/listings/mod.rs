@@ -17,7 +17,6 @@ use super::{
     find::find,
     naming::name_page,
     seen::require_memory,
-    trees::Trees,
 };
 use crate::{
     error::{Error, Result, blocking},
@@ -27,6 +26,7 @@ use crate::{
     single_flight::{self, Flight, Join, Progress, SingleFlight},
 };
 use bytes::Bytes;
+use forebay_ahead::directories::siblings::Siblings;
 use forebay_meta::{Command, DirState, Problem, UfsEntry, UfsKind};
 use forebay_service::Shutdown;
 use forebay_types::{Code, Ino, Name};
@@ -41,6 +41,9 @@ use tokio::time::{Instant, sleep};
 
 pub(super) mod ranges;
 mod recursive;
+
+/// Directories whose first listings of subdirectories are remembered.
+const PARENTS: usize = 10_000;
 
 /// Entries of one command.
 const BATCH: usize = 2_000;
@@ -70,7 +73,8 @@ pub(super) struct Listings {
     running: SingleFlight<Ino, EntryChanges>,
     /// Attempts to list directories that may be short.
     attempts: SingleFlight<Ino, bool>,
-    trees: Arc<Trees>,
+    /// By parent.
+    siblings: Arc<quick_cache::sync::Cache<Ino, Siblings>>,
 }
 
 impl Listings {
@@ -88,7 +92,7 @@ impl Listings {
             locks,
             running: single_flight::owned_by(shutdown),
             attempts: single_flight::owned_by(shutdown),
-            trees: Arc::new(Trees::new()),
+            siblings: Arc::new(quick_cache::sync::Cache::new(PARENTS)),
         }
     }
 

@@ -15,10 +15,10 @@ use crate::{
         existing::{existing, existing_in_page},
         naming::name_page,
         trees::Tree,
-        walkers::MAX_PAGES,
     },
 };
 use bytes::Bytes;
+use forebay_ahead::directories::walks::MAX_PAGES;
 use forebay_meta::{Command, Meta, Problem, UfsEntry, UfsKind};
 use forebay_types::{Attr, FileKind, Ino, MountId, Name, escape::is_escaped, policy::is_within};
 use forebay_ufs::{Depth, KeyRange, ListPage, PageQuery};

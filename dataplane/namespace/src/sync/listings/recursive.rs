@@ -42,11 +42,16 @@ impl Listings {
         let Some((parent, _)) = placed.and_then(|placed| placed.dir) else {
             return Ok(None);
         };
-        if !self.trees.pays(parent) {
+        let mut siblings = self.siblings.get(&parent).unwrap_or_default();
+        let lists_tree = siblings.lists_tree();
+        self.siblings.insert(parent, siblings);
+        if !lists_tree {
             return Ok(None);
         }
         let tree = self.fetch_tree(dir, 1).await?;
-        self.trees.tried(parent, tree.is_some());
+        let mut siblings = self.siblings.get(&parent).unwrap_or_default();
+        siblings.tried(tree.is_some());
+        self.siblings.insert(parent, siblings);
         Ok(tree)
     }
 

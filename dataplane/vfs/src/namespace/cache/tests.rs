@@ -1,4 +1,4 @@
-use super::{misses::MISS_WINDOW, *};
+use super::*;
 
 const LEASE: Duration = Duration::from_secs(10);
 
@@ -220,17 +220,6 @@ fn it_stays_within_its_bytes() {
     }
     assert!(cache.attrs.weight() + cache.entries.weight() <= 1 << 20);
     assert!(cache.attrs.len() > 500);
-}
-
-#[test]
-fn the_first_miss_asks_for_a_small_directory_and_the_fourth_for_a_large_one() {
-    use Miss::{First, Many, Other};
-    let (cache, now) = (cache(), Instant::now());
-    let asks: Vec<Miss> = (0..6).map(|_| cache.missed(Ino(1), now)).collect();
-    assert_eq!(asks, [First, Other, Other, Many, Other, Other]);
-    assert_eq!(cache.missed(Ino(1), now + MISS_WINDOW), First);
-    cache.set_large(Ino(1));
-    assert_eq!(cache.missed(Ino(1), now + 2 * MISS_WINDOW), Other);
 }
 
 #[test]

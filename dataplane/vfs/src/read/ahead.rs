@@ -1,12 +1,14 @@
-//! Reads ahead across files: [`in_order`] decides, the masters name the files, and the node's worker loads them.
+//! Reads ahead across files: the [`Planner`] decides, the masters name the files, and the node's worker loads them.
 
-mod in_order;
-
+use super::homes::LOOKUPS;
 use crate::namespace::Namespace;
+use forebay_ahead::{
+    Guess,
+    files::{Advice, MAX_NAMES, Planner, Question, Scope},
+};
 use forebay_client::LocalReader;
-use forebay_proto::v1::following_request::Scope;
 use forebay_types::{FileRef, Ino};
-use in_order::{Advice, InOrder, Question};
+use futures::{FutureExt as _, StreamExt as _, stream};
 use parking_lot::Mutex;
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
@@ -17,7 +19,7 @@ const ANSWER: Duration = Duration::from_secs(5);
 pub(crate) struct ReadAhead {
     namespace: Namespace,
     worker: Arc<dyn LocalReader>,
-    readers: Mutex<InOrder>,
+    planner: Mutex<Planner>,
 }
 
 impl ReadAhead {
@@ -25,19 +27,26 @@ impl ReadAhead {
         Arc::new(ReadAhead {
             namespace,
             worker,
-            readers: Mutex::default(),
+            planner: Mutex::default(),
         })
     }
 
     /// Records that a file was opened. `fetched`: it was not whole in the cache. Never waits.
     pub(crate) fn opened(self: &Arc<Self>, ino: Ino, fetched: bool) {
-        let advice = self.readers.lock().opened(ino, fetched);
+        let directory = || self.namespace.small_directory_of(ino);
+        let advice = self.planner.lock().opened(ino, fetched, directory);
         self.follow(advice);
     }
 
     fn follow(self: &Arc<Self>, advice: Advice) {
         if !advice.load.is_empty() {
-            self.worker.load_ahead(advice.load);
+            self.worker.load_ahead(advice.load, Guess::InOrder);
+        }
+        if !advice.neighbours.is_empty() {
+            tokio::spawn(timeout(
+                ANSWER,
+                self.clone().load(advice.neighbours).boxed(),
+            ));
         }
         for question in advice.questions {
             if question.scope == Scope::Directory
@@ -53,6 +62,19 @@ impl ReadAhead {
         }
     }
 
+    async fn load(self: Arc<Self>, neighbours: Vec<Ino>) {
+        let located =
+            stream::iter(neighbours).map(|ino| self.namespace.file_ref(ino, false).boxed());
+        let mut batches = located
+            .buffer_unordered(LOOKUPS)
+            .ready_chunks(MAX_NAMES)
+            .boxed();
+        while let Some(batch) = batches.next().await {
+            let files = batch.into_iter().flatten().collect();
+            self.worker.load_ahead(files, Guess::Neighbours);
+        }
+    }
+
     async fn ask(self: Arc<Self>, question: Question) {
         let following = self
             .namespace
@@ -65,7 +87,7 @@ impl ReadAhead {
     }
 
     fn learn(self: &Arc<Self>, question: Question, files: Vec<FileRef>) {
-        let advice = self.readers.lock().learn(question, files);
+        let advice = self.planner.lock().learn(question, files);
         self.follow(advice);
     }
 }

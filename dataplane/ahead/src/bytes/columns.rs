@@ -1,4 +1,4 @@
-//! Limits the read-ahead in a columnar file (`docs/internals/reading.md`). Pure.
+//! Limits the read-ahead in a columnar file.
 //!
 //! A query reads some columns and skips the others, so reads that lie close together prove no scan. Only reads without a
 //! gap form a run, and nobody fetches further ahead than the run is long. So read-ahead at most doubles the bytes.
@@ -17,7 +17,7 @@ const COPY_SLACK: u64 = 2 << 20;
 
 /// The runs of one file.
 #[derive(Debug, Default)]
-pub struct Runs(VecDeque<Run>);
+pub(super) struct Runs(VecDeque<Run>);
 
 #[derive(Debug)]
 struct Run {
@@ -28,7 +28,7 @@ struct Run {
 
 impl Runs {
     /// Records a read. Returns how many bytes may be fetched after it; `None` if the file is read like any other.
-    pub fn observe(&mut self, read: &Range<u64>) -> Option<u64> {
+    pub(super) fn observe(&mut self, read: &Range<u64>) -> Option<u64> {
         let found = self.0.iter().position(|run| run.goes_on_with(read));
         let mut run = found.and_then(|at| self.0.remove(at)).unwrap_or(Run {
             bytes: read.start..read.start,

@@ -1,4 +1,4 @@
-//! Decides which listings of one process may be answered by an earlier request, and what to list ahead of it (decision 82). Pure.
+//! Decides which listings of one process may be answered by an earlier request, and what to list ahead of it.
 //!
 //! A process **walks** a directory that it has listed once it enters a second subdirectory. From that call on, any listing of
 //! the store serves it below that directory, for [`MAX_AGE`] at most. The walk ends when the process pauses, returns to a
@@ -7,9 +7,8 @@
 use forebay_types::{Ino, strict::Walker};
 use std::{
     collections::{HashMap, HashSet},
-    time::Duration,
+    time::{Duration, Instant},
 };
-use tokio::time::Instant;
 
 /// The oldest listing that serves a walk.
 const MAX_AGE: Duration = Duration::from_secs(5);
@@ -24,13 +23,13 @@ const ENTERED_BEFORE_SIBLINGS: usize = 8;
 /// Subdirectories that are listed ahead at most.
 const MAX_SIBLINGS: usize = 32;
 /// Pages of the first recursive listing of a walk. Each further one may have twice as many.
-pub(super) const FIRST_PAGES: usize = 4;
+pub const FIRST_PAGES: usize = 4;
 /// Pages of any recursive listing.
-pub(crate) const MAX_PAGES: usize = 32;
+pub const MAX_PAGES: usize = 32;
 
 /// The listings of one process.
 #[derive(Default)]
-pub(super) struct History {
+pub struct History {
     /// When its last listing started or ended.
     last: Option<Instant>,
     /// The directory of that listing, after those above it.
@@ -61,18 +60,18 @@ struct Entered {
 
 /// What to request for a walk that lacks a listing.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Ahead {
+pub struct Ahead {
     /// The first of these directories that fits in `pages` is listed recursively.
-    pub(super) trees: Vec<Ino>,
-    pub(super) pages: usize,
+    pub trees: Vec<Ino>,
+    pub pages: usize,
     /// A directory on the path, and the number of those after it in its parent that are listed, too.
-    pub(super) siblings: Option<(Ino, usize)>,
+    pub siblings: Option<(Ino, usize)>,
 }
 
 impl History {
     /// Counts the listing of the last directory of `path`. Returns the moment after which a request to the store must have
     /// started to answer it. `None`: it is no part of a walk.
-    pub(super) fn visit(&mut self, path: &[Ino], walker: Walker, now: Instant) -> Option<Instant> {
+    pub fn visit(&mut self, path: &[Ino], walker: Walker, now: Instant) -> Option<Instant> {
         let dir = *path.last()?;
         let is_repeated = self.path.last() == Some(&dir);
         if is_repeated {
@@ -122,7 +121,7 @@ impl History {
     }
 
     /// Counts a wait for the last directory of `path`, which nobody has listed after `since`.
-    pub(super) fn wait(&mut self, path: &[Ino], since: Instant) -> Ahead {
+    pub fn wait(&mut self, path: &[Ino], since: Instant) -> Ahead {
         let pages = (FIRST_PAGES << self.walk.waits.min(8)).min(MAX_PAGES);
         self.walk.waits += 1;
         let has_entered = |dir: &Ino, least: usize| {
@@ -152,19 +151,19 @@ impl History {
     }
 
     /// Records that a directory was listed recursively, or has more than `pages`.
-    pub(super) fn tried(&mut self, dir: Ino, pages: usize, at: Instant) {
+    pub fn tried(&mut self, dir: Ino, pages: usize, at: Instant) {
         self.walk.entered.entry(dir).or_default().tried = Some((at, pages));
     }
 
     /// The time that the store takes is no pause of the process.
-    pub(super) fn answered(&mut self, now: Instant) {
+    pub fn answered(&mut self, now: Instant) {
         self.last = Some(now);
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::origin, *};
 
     const STEP: Duration = Duration::from_millis(100);
 
@@ -208,7 +207,7 @@ mod tests {
             ("a poll", "1 11 12 13 13 13", "0 0 0 1 0 0"),
             ("a glob", "1 1 11 11 12 12 13 13 13", "0 0 0 0 0 1 2 3 0"),
         ] {
-            let found = ages(&mut History::default(), Instant::now(), program);
+            let found = ages(&mut History::default(), origin(), program);
             assert_eq!(found, expected, "{what}");
         }
     }
@@ -218,13 +217,13 @@ mod tests {
         let program = ["1", "11", "12", "13", "14"].map(str::to_owned);
         let below = (21..=29).map(|name| format!("1{name} . . . . . . . ."));
         let program: Vec<_> = program.into_iter().chain(below).collect();
-        let found = ages(&mut History::default(), Instant::now(), &program.join(" "));
+        let found = ages(&mut History::default(), origin(), &program.join(" "));
         assert!(found.ends_with(" 39 48 50 50 50"), "{found}");
     }
 
     #[test]
     fn a_walk_earns_larger_listings() {
-        let start = Instant::now();
+        let start = origin();
         let after = |program: &str| {
             let mut history = History::default();
             ages(&mut history, start, program);

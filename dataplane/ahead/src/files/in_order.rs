@@ -1,5 +1,4 @@
 //! Recognizes readers that open the files of a directory or a tree in order, and says which files come next.
-//! Pure.
 //!
 //! A file that had to be fetched may be the first of many: its next neighbours are remembered, and nothing
 //! is loaded. Only when one of them is opened, too, the following files are loaded ahead, and twice as many
@@ -9,7 +8,7 @@
 //! Read-ahead leaves a directory only after the reader has gone on to the next one by itself. From then on the
 //! window grows by one with each file, so a reader that stops leaves hardly more unread than it has read.
 
-use forebay_proto::v1::following_request::Scope;
+use super::Advice;
 use forebay_types::{FileRef, Ino};
 use std::collections::VecDeque;
 
@@ -92,27 +91,30 @@ enum Supply {
     Asked,
     /// The masters have named no more.
     Ended,
-    /// The same, and they were asked whether this file of another directory follows.
+    /// The masters have named no more, and were asked whether this file of another directory follows.
     Probed(Ino),
 }
 
 /// A request for the files after `after`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Question {
+pub struct Question {
     reader: u64,
     /// Earlier opens say nothing about the answer.
     since: u64,
-    pub(super) after: Ino,
-    pub(super) count: usize,
-    pub(super) scope: Scope,
+    pub after: Ino,
+    pub count: usize,
+    pub scope: Scope,
 }
 
-/// What follows from an open or an answer.
-#[derive(Debug, Default, PartialEq)]
-pub(super) struct Advice {
-    /// Files to load now.
-    pub(super) load: Vec<FileRef>,
-    pub(super) questions: Vec<Question>,
+/// Where the files after another one are looked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// In the same directory.
+    Directory,
+    /// Also in other directories, up to one that was never listed.
+    Listed,
+    /// Also in those that have to be listed first.
+    Tree,
 }
 
 /// Bytes that are loaded ahead for a file.
@@ -121,6 +123,12 @@ fn weight(file: &FileRef) -> u64 {
 }
 
 impl InOrder {
+    /// Whether a reader whose order is proven has this file ahead.
+    pub(super) fn expects(&self, ino: Ino) -> bool {
+        let mut proven = self.readers.iter().filter(|reader| reader.window > 0);
+        proven.any(|reader| reader.expects(ino, false))
+    }
+
     /// Records that a file was opened. `fetched`: it was not whole in the cache.
     pub(super) fn opened(&mut self, ino: Ino, fetched: bool) -> Advice {
         self.clock += 1;
@@ -163,7 +171,8 @@ impl InOrder {
             self.distrust = 0;
         }
         let is_alone = self.unrelated == reader.unrelated;
-        (reader.seen, reader.unrelated) = (self.clock, self.unrelated);
+        reader.seen = self.clock;
+        reader.unrelated = self.unrelated;
         reader.open(ino, is_alone || reader.opened_files >= 2 * MAX_PROOF);
         let advice = reader.advise();
         self.readers.push(reader);
@@ -279,7 +288,8 @@ impl Reader {
     fn expect(&mut self, files: Vec<FileRef>) {
         let mut ahead = self.bytes_ahead();
         for file in files {
-            let (ino, bytes) = (file.id.ino, weight(&file));
+            let ino = file.id.ino;
+            let bytes = weight(&file);
             ahead += bytes;
             if ahead > MAX_BYTES {
                 self.supply = Supply::More;
@@ -373,8 +383,10 @@ mod tests {
     /// Reads a tree of the files 1 to 1000, `fan` to a directory, with immediate answers. Returns how many were
     /// loaded before they were opened, and how many were loaded and never opened.
     fn read(order: impl Iterator<Item = u64>, fan: u64, size: u64) -> (usize, usize) {
-        let (mut readers, mut unread, mut opened, mut hits) =
-            (InOrder::default(), BTreeSet::new(), BTreeSet::new(), 0);
+        let mut readers = InOrder::default();
+        let mut unread = BTreeSet::new();
+        let mut opened = BTreeSet::new();
+        let mut hits = 0;
         let file = |ino| {
             FileRef::unlocated(
                 FileId {
@@ -389,7 +401,10 @@ mod tests {
             hits += usize::from(hit);
             opened.insert(ino);
             let mut pending = vec![readers.opened(Ino(ino), !hit)];
-            while let Some(Advice { load, questions }) = pending.pop() {
+            while let Some(Advice {
+                load, questions, ..
+            }) = pending.pop()
+            {
                 unread.extend(
                     load.iter()
                         .map(|file| file.id.ino.0)

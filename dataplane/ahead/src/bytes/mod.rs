@@ -1,0 +1,210 @@
+//! Plans the requests for the reads of one file.
+//!
+//! A read in a columnar file belongs to a run of [`columns`]. Any other belongs to one of the [`streams`], or else may be a
+//! step of one of the [`strides`]. A miss that none of them has foreseen may complete its block. [`whole`] says what
+//! is loaded before any read.
+
+mod columns;
+mod streams;
+mod strides;
+pub mod whole;
+
+use crate::Guess;
+use columns::Runs;
+use forebay_types::{
+    FileRef, PAGE_SIZE,
+    page::{EXTENT_SIZE, PIECE_SIZE, aligned},
+};
+use std::ops::Range;
+use streams::Streams;
+use strides::Strides;
+
+/// Bytes of the largest request to a source. A *block* is an aligned range of this size.
+pub const MAX_REQUEST: u64 = 8 << 20;
+/// Bytes at the end of a columnar file that are fetched together, because readers ask for the length of the footer first.
+const FOOTER: u64 = 64 << 10;
+/// Bytes that a miss in a columnar file fetches at least. A shorter read is that of a header, and its data follows.
+const LEAST_MISS: u64 = 64 << 10;
+/// A block is completed once one part in this many is cached. That bounds the waste.
+const BLOCK_SHARE: u64 = 4;
+/// The largest window of a stream in bytes, with little and with much memory.
+const MAX_WINDOWS: [u64; 2] = [64 << 20, 512 << 20];
+
+/// What a cache has of a file.
+pub trait Cached {
+    /// The parts of a range that are not cached, in order.
+    fn absent(&self, bytes: Range<u64>) -> Vec<Range<u64>>;
+
+    /// Whether the rest of the file would displace nothing.
+    fn has_room(&self) -> bool;
+}
+
+/// What to fetch for a read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Plan {
+    /// The read, widened to what a cache stores.
+    pub wanted: Range<u64>,
+    /// Further bytes, in order.
+    pub ahead: Vec<Range<u64>>,
+    /// The reason for `ahead`. `None`: the reader has asked for these bytes, too.
+    pub guess: Option<Guess>,
+    /// Requests are split at multiples of this many bytes.
+    pub split: u64,
+}
+
+/// The planner of one open file.
+#[derive(Debug)]
+pub struct Planner {
+    size: u64,
+    is_columnar: bool,
+    max_window: u64,
+    runs: Runs,
+    streams: Streams,
+    strides: Strides,
+}
+
+impl Planner {
+    /// For a process with a budget of `memory` bytes.
+    pub fn new(file: &FileRef, memory: u64) -> Planner {
+        Planner {
+            size: file.size(),
+            is_columnar: file.is_columnar(),
+            max_window: 1 << (memory / 4).clamp(MAX_WINDOWS[0], MAX_WINDOWS[1]).ilog2(),
+            runs: Runs::default(),
+            streams: Streams::default(),
+            strides: Strides::default(),
+        }
+    }
+
+    /// Plans a read through a cache. The range must be within the file, and not empty.
+    pub fn read(&mut self, read: &Range<u64>, cached: &impl Cached) -> Plan {
+        let is_miss = || !cached.absent(read.clone()).is_empty();
+        let plan = if let Some(limit) = self.limit_in_columns(read) {
+            self.in_columns(read, limit, is_miss())
+        } else if let Some(window) = self.streams.observe(read, self.size, self.max_window) {
+            let ahead = [window.new];
+            return self.plan(read, PAGE_SIZE, ahead, Some(Guess::Stream), window.split);
+        } else if let Some(steps) = self.strides.observe(read) {
+            return self.plan(read, PIECE_SIZE, steps, Some(Guess::Stride), MAX_REQUEST);
+        } else {
+            self.plan(read, PAGE_SIZE, [], None, MAX_REQUEST)
+        };
+        let block = aligned(read.clone(), MAX_REQUEST, self.size);
+        if is_miss() && is_read_all_over(&block, cached) && cached.has_room() {
+            let around = [block.start..plan.wanted.start, plan.wanted.end..block.end];
+            return self.plan(
+                &plan.wanted,
+                PIECE_SIZE,
+                around,
+                Some(Guess::Block),
+                MAX_REQUEST,
+            );
+        }
+        plan
+    }
+
+    /// Plans a read through a cache for a caller that reads on up to `end`.
+    pub fn read_until(&self, read: &Range<u64>, end: u64) -> Plan {
+        let reach = read.end.next_multiple_of(PAGE_SIZE) + self.max_window;
+        let end = if reach >= end.min(self.size) {
+            end.max(read.end)
+        } else {
+            reach - reach % MAX_REQUEST
+        };
+        let ahead = std::iter::once(read.end..end);
+        if self.is_columnar {
+            self.plan(read, PIECE_SIZE, ahead, None, split_of(read.start..end))
+        } else {
+            self.plan(read, PAGE_SIZE, ahead, None, MAX_REQUEST)
+        }
+    }
+
+    /// Plans a read without a cache. Returns the bytes whose pages to hold in memory; `None`: fetch only the read itself.
+    pub fn read_uncached(&mut self, read: &Range<u64>) -> Option<Range<u64>> {
+        let limit = self.limit_in_columns(read);
+        let window = self.streams.observe(read, self.size, self.max_window)?;
+        // Whole pages are fetched, which adds up to one at each end.
+        let end = match limit.map(|limit| limit.saturating_sub(2 * PAGE_SIZE)) {
+            Some(0) => return None,
+            Some(limit) => window.new.end.min(end_of_run(read, limit)),
+            None => window.new.end,
+        };
+        Some(read.start..end.max(read.end))
+    }
+
+    /// Whether a stream will reach these bytes, or has just passed them.
+    pub fn expects(&self, bytes: &Range<u64>) -> bool {
+        self.streams.expects(bytes)
+    }
+
+    fn limit_in_columns(&mut self, read: &Range<u64>) -> Option<u64> {
+        let limit = self.is_columnar.then(|| self.runs.observe(read))??;
+        Some(limit.min(self.max_window))
+    }
+
+    fn in_columns(&self, read: &Range<u64>, limit: u64, is_miss: bool) -> Plan {
+        let footer = whole::footer(self.size);
+        if read.start >= footer.start {
+            return self.plan(&footer, PIECE_SIZE, [], None, EXTENT_SIZE);
+        }
+        let least = if is_miss { LEAST_MISS } else { 0 };
+        let end = end_of_run(read, limit).max(read.start + least);
+        let ahead = std::iter::once(read.end..end);
+        self.plan(
+            read,
+            PIECE_SIZE,
+            ahead,
+            Some(Guess::Columns),
+            split_of(read.start..end),
+        )
+    }
+
+    /// Widens all ranges to multiples of `unit`.
+    fn plan(
+        &self,
+        read: &Range<u64>,
+        unit: u64,
+        ahead: impl IntoIterator<Item = Range<u64>>,
+        guess: Option<Guess>,
+        split: u64,
+    ) -> Plan {
+        let wanted = aligned(read.clone(), unit, self.size);
+        let beside = |bytes| match aligned(bytes, unit, self.size) {
+            bytes if wanted.contains(&bytes.start) => wanted.end..bytes.end,
+            bytes => bytes,
+        };
+        let ahead = ahead.into_iter().map(beside);
+        Plan {
+            ahead: ahead.filter(|bytes| !bytes.is_empty()).collect(),
+            wanted,
+            guess,
+            split,
+        }
+    }
+}
+
+/// Where read-ahead ends that may go `limit` bytes beyond a read. It advances in steps, so that not each read is a request.
+fn end_of_run(read: &Range<u64>, limit: u64) -> u64 {
+    let step = 1 << limit.clamp(PIECE_SIZE, MAX_REQUEST).ilog2();
+    let target = read.end + limit;
+    read.end.max(target - target % step)
+}
+
+/// What fits into one request is not split, unless it has two homes.
+fn split_of(bytes: Range<u64>) -> u64 {
+    if bytes.end - bytes.start <= MAX_REQUEST {
+        EXTENT_SIZE
+    } else {
+        MAX_REQUEST
+    }
+}
+
+/// Whether enough of a block is cached, in at least two places. One place may be a single large column.
+fn is_read_all_over(block: &Range<u64>, cached: &impl Cached) -> bool {
+    let gaps = cached.absent(block.clone());
+    let missing: u64 = gaps.iter().map(|gap| gap.end - gap.start).sum();
+    let after_cached = gaps.iter().filter(|gap| gap.start > block.start).count();
+    let ends_cached = gaps.last().is_some_and(|gap| gap.end < block.end);
+    let length = block.end - block.start;
+    after_cached + usize::from(ends_cached) >= 2 && (length - missing) * BLOCK_SHARE >= length
+}

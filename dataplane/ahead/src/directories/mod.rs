@@ -1,0 +1,35 @@
+//! Plans which directories to list, from those that clients have waited for.
+//!
+//! | Rule | The clients | Is listed |
+//! |---|---|---|
+//! | [`first_walk`] | walk directories that were never listed | the next ones, depth first |
+//! | [`siblings`] | look into several new directories of one parent | all below each, in one page |
+//! | [`walks`] | walk known directories, whose listings must be new | the tree around them |
+//! | [`refresh`] | come back to many directories that are due | a page that covers the next ones |
+//! | [`renewals`] | use a directory all the time | that one, before it is due |
+//! | [`lookups`] | look up many names of a directory | that one, at the leader |
+
+pub mod first_walk;
+pub mod lookups;
+pub mod refresh;
+pub mod renewals;
+pub mod siblings;
+pub mod walks;
+
+/// Most listings that one question for the next files of a tree causes.
+pub const LISTINGS_FOR_FILES: usize = 64;
+
+/// Among how many names of each level new directories are listed, for a reader that wants the next `files` of a tree.
+pub fn names_ahead_of(files: usize) -> usize {
+    files.div_ceil(2).min(32)
+}
+
+/// A moment for tests, which only count from it.
+#[cfg(test)]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "there is no other way to get one"
+)]
+fn origin() -> std::time::Instant {
+    std::time::Instant::now()
+}
