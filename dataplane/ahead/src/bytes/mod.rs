@@ -2,12 +2,15 @@
 //!
 //! A read in a columnar file belongs to a run of [`columns`]. Any other belongs to one of the [`streams`], or else may be a
 //! step of one of the [`strides`]. A miss that none of them has foreseen may complete its block. [`whole`] says what
-//! is loaded before any read.
+//! is loaded before any read, and [`Pace`] when a request is sent again.
 
 mod columns;
+mod pace;
 mod streams;
 mod strides;
 pub mod whole;
+
+pub use pace::Pace;
 
 use crate::Guess;
 use columns::Runs;
@@ -25,8 +28,9 @@ pub const MAX_REQUEST: u64 = 8 << 20;
 const FOOTER: u64 = 64 << 10;
 /// Bytes that a miss in a columnar file fetches at least. A shorter read is that of a header, and its data follows.
 const LEAST_MISS: u64 = 64 << 10;
-/// A block is completed once one part in this many is cached. That bounds the waste.
-const BLOCK_SHARE: u64 = 4;
+/// A block is completed once one part in this many is cached. Several requests were sent for that part, and the rest takes
+/// about as long as they did.
+const BLOCK_SHARE: u64 = 8;
 /// The largest window of a stream in bytes, with little and with much memory.
 const MAX_WINDOWS: [u64; 2] = [64 << 20, 512 << 20];
 
@@ -125,11 +129,10 @@ impl Planner {
         let window = self.streams.observe(read, self.size, self.max_window)?;
         // Whole pages are fetched, which adds up to one at each end.
         let end = match limit.map(|limit| limit.saturating_sub(2 * PAGE_SIZE)) {
-            Some(0) => return None,
             Some(limit) => window.new.end.min(end_of_run(read, limit)),
             None => window.new.end,
         };
-        Some(read.start..end.max(read.end))
+        (end > read.end).then_some(read.start..end)
     }
 
     /// Whether a stream will reach these bytes, or has just passed them.

@@ -7,6 +7,7 @@ use super::{
     schedule::Urgency,
 };
 use bytes::Bytes;
+use forebay_ahead::bytes::Pace;
 use forebay_client::{Error, Result};
 use forebay_proto::{convert::code_of, v1};
 use forebay_types::{Address, Code, FileRef};
@@ -42,6 +43,17 @@ pub struct Fetch {
     permit: Option<Permit>,
     current: Option<(Step, Pieces)>,
     failed: Option<Error>,
+    /// Of the current request.
+    progress: Progress,
+    /// How often the store was asked again because it was slow.
+    repeats: u32,
+}
+
+#[derive(Default)]
+struct Progress {
+    received: u64,
+    /// Without the time that the caller has taken.
+    waited: Duration,
 }
 
 impl Fetch {
@@ -63,6 +75,8 @@ impl Fetch {
             permit: None,
             current: None,
             failed: None,
+            progress: Progress::default(),
+            repeats: 0,
         }
     }
 
@@ -124,10 +138,21 @@ impl Fetch {
             if let Some(permit) = &mut self.permit {
                 permit.ask();
             }
-            let piece = match step {
-                Step::Peer(.., ask) => in_time(*ask, pieces.next()).await,
-                Step::Origin => Ok(pieces.next().await),
+            let asked = Instant::now();
+            let piece = if let Step::Peer(.., ask) = step {
+                in_time(*ask, pieces.next()).await
+            } else {
+                let pace = self.sources.paces.get(&self.file.mount).unwrap_or_default();
+                let left = (pace.patience(self.progress.received))
+                    .filter(|_| self.repeats < Pace::MAX_REPEATS)
+                    .map_or(Duration::MAX, |it| it.saturating_sub(self.progress.waited));
+                let Ok(piece) = timeout(left, pieces.next()).await else {
+                    self.repeat();
+                    continue;
+                };
+                Ok(piece)
             };
+            self.progress.waited += asked.elapsed();
             let failure = match piece {
                 Ok(Some(Ok(mut bytes))) => {
                     if let Some(permit) = &mut self.permit {
@@ -136,6 +161,12 @@ impl Fetch {
                     let left = self.range.end - self.range.start;
                     bytes.truncate(left.min(bytes.len() as u64) as usize);
                     self.range.start += bytes.len() as u64;
+                    self.progress.received += bytes.len() as u64;
+                    if *step == Step::Origin && self.range.is_empty() {
+                        let mut pace = self.sources.paces.get(&self.file.mount).unwrap_or_default();
+                        pace.finished(self.progress.received, self.progress.waited);
+                        self.sources.paces.insert(self.file.mount, pace);
+                    }
                     match step {
                         Step::Peer(..) => self.sources.count_from_peers(
                             self.sources.share(self.file.mount, &self.file.key),
@@ -161,6 +192,15 @@ impl Fetch {
         Ok(None)
     }
 
+    /// Gives up a slow request to the store, so that the rest is requested on another connection.
+    fn repeat(&mut self) {
+        tracing::debug!(file = %self.file.id, "a request is far slower than others; sending it again");
+        self.sources.metrics.slow_requests.inc();
+        self.repeats += 1;
+        self.current = None;
+        self.steps.push_front(Step::Origin);
+    }
+
     /// Sends a request to the next source. [`Fetch::next`] does so when it has to.
     pub(crate) async fn open(&mut self) -> Result<()> {
         if self.steps.is_empty() {
@@ -175,6 +215,7 @@ impl Fetch {
             permit.ask();
         }
         tracing::trace!(source = ?step, range = ?self.range, "requesting");
+        self.progress = Progress::default();
         let opened = match &step {
             Step::Peer(_, address, ask) => Box::pin(self.ask_peer(address, *ask)).await,
             Step::Origin => self.ask_origin().await,

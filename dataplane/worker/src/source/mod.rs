@@ -10,6 +10,7 @@ use crate::{
     clock,
     metrics::Metrics,
 };
+use forebay_ahead::bytes::Pace;
 use forebay_cache::Share;
 use forebay_client::{Error, Homes, Result, Topology, WorkerPool, placement::EXTENT_SIZE};
 use forebay_proto::v1::Traffic;
@@ -47,6 +48,8 @@ pub use route::Reach;
 const CROWDED_FOR: Duration = Duration::from_mins(1);
 /// … and this many are remembered.
 const CROWDED_FILES: usize = 1024;
+/// Mounts of which the speed of requests is remembered.
+const PACED_MOUNTS: usize = 1024;
 /// A store counts as throttled for this long after a read has failed for that reason.
 const THROTTLED_FOR: Duration = Duration::from_secs(30);
 /// A worker that has failed is avoided for this long.
@@ -86,6 +89,7 @@ pub struct Sources {
     limiters: Vec<RequestLimiter>,
     /// When the homes of files were busy.
     crowded: Cache<FileId, Instant>,
+    paces: Cache<MountId, Pace>,
     metrics: Metrics,
     pub(crate) activity: Arc<Activity>,
     outdated: Notify,
@@ -129,6 +133,7 @@ impl Sources {
                 .map(limiter)
                 .collect(),
             crowded: Cache::new(CROWDED_FILES),
+            paces: Cache::new(PACED_MOUNTS),
             metrics,
             activity: Arc::default(),
             outdated: Notify::new(),
