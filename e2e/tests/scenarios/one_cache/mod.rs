@@ -5,6 +5,7 @@ mod columns;
 mod elasticity;
 mod epochs;
 mod file_lists;
+mod guesses;
 pub(crate) mod jobs;
 mod media;
 mod pins;
