@@ -12,6 +12,7 @@
 
 mod arrays;
 pub mod change;
+pub mod conflicts;
 pub mod error;
 pub mod following;
 pub mod jobs;

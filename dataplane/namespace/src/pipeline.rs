@@ -1,6 +1,7 @@
 //! Proposes the results of a comparison.
 
 use crate::{
+    conflicts::Conflicts,
     error::Result,
     moments::{Moment, as_of},
     ports::Journal,
@@ -45,6 +46,7 @@ impl From<&Reply> for EntryChanges {
 /// Proposes the results of a comparison in order, with a few in flight.
 pub(crate) struct Pipeline {
     journal: Arc<dyn Journal>,
+    conflicts: Arc<Conflicts>,
     /// When the comparison has begun.
     moment: Option<Moment>,
     in_flight: FuturesUnordered<BoxFuture<'static, Result<Reply>>>,
@@ -55,9 +57,14 @@ impl Pipeline {
     /// Proposals in flight. One fsync serves all of them, so more would only take memory.
     const DEPTH: usize = 4;
 
-    pub(crate) fn new(journal: Arc<dyn Journal>, moment: Option<Moment>) -> Pipeline {
+    pub(crate) fn new(
+        journal: Arc<dyn Journal>,
+        conflicts: Arc<Conflicts>,
+        moment: Option<Moment>,
+    ) -> Pipeline {
         Pipeline {
             journal,
+            conflicts,
             moment,
             in_flight: FuturesUnordered::new(),
             changes: EntryChanges::default(),
@@ -74,7 +81,9 @@ impl Pipeline {
         while self.in_flight.len() >= Pipeline::DEPTH {
             self.complete_one().await?;
         }
-        let (journal, command) = (self.journal.clone(), as_of(self.moment.as_ref(), command)?);
+        self.conflicts.note_compared(&command);
+        let journal = self.journal.clone();
+        let command = as_of(self.moment.as_ref(), command)?;
         let mut proposal = async move { journal.propose(command).await }.boxed();
         // The first poll hands it to the journal, which therefore keeps the order.
         match futures::poll!(&mut proposal) {

@@ -19,6 +19,7 @@ use super::{
     single_flight::{Flight, Join},
 };
 use crate::{
+    conflicts::Conflicts,
     error::{Result, blocking},
     metrics::Metrics,
     moments::{Moments, Suspension},
@@ -110,6 +111,7 @@ impl Sync {
     ) -> Sync {
         let outages = Arc::new(Outages::new(metrics.stores_unreachable.clone()));
         let context = Context {
+            conflicts: Arc::new(Conflicts::new(meta.clone(), metrics.clone())),
             meta,
             journal,
             mounts,
@@ -168,6 +170,10 @@ impl Sync {
             is_leader: false,
             ..Sync::new(meta, journal, mounts, metrics, shutdown)
         }
+    }
+
+    pub(crate) fn conflicts(&self) -> &Arc<Conflicts> {
+        &self.context.conflicts
     }
 
     /// Brings a directory up to date as its mount's policy demands, so that it can be read. Returns how long the

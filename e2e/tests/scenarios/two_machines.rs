@@ -2,6 +2,7 @@
 
 use crate::{
     store::Store,
+    world::World,
     writing::{THROUGH, await_closed},
 };
 use std::{
@@ -52,4 +53,19 @@ fn the_loser_of_a_race_for_an_empty_file_is_told_and_its_copy_is_reported() {
     assert!(problems().contains(&copy), "{}", problems());
     fs::remove_file(store.world.at(&copy)).unwrap();
     assert!(!problems().contains("conflict"), "{}", problems());
+}
+
+#[test]
+fn a_conflict_copy_is_a_problem_whoever_has_made_it() {
+    let world = World::new();
+    let _local = world.local("64MiB", &["--option", "write=back"]);
+    for key in ["d/x.conflict-1799452543546821344", "d/merge.conflict-notes"] {
+        world.put_bytes(key, b"theirs");
+    }
+    assert_eq!(std::fs::read_dir(world.at("d")).unwrap().count(), 2);
+    let problems = world.fs(&["problems"], "");
+    assert!(
+        problems.contains("d/x.conflict-1") && !problems.contains("notes"),
+        "{problems}"
+    );
 }

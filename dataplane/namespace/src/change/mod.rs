@@ -14,7 +14,6 @@ mod ahead;
 mod attributes;
 mod background_rename;
 mod claim;
-mod conflicts;
 mod copies;
 mod fence;
 mod intent;
@@ -33,7 +32,6 @@ mod undo_rename;
 pub use ahead::held_content;
 pub(crate) use background_rename::Renamer;
 pub use claim::{Claim, Earlier, Held};
-pub use conflicts::Conflicts;
 pub(crate) use copies::CopyPermit;
 pub use fence::LATE;
 pub(crate) use intent::removal_of_directory;
@@ -197,7 +195,7 @@ impl WriteThrough {
             let key = self.key_of((dir, name));
             key.is_some_and(|(mount, key)| self.runner.doubts(mount, &key, origin.since))
                 || self.require_in_tree(dir).is_err()
-                || publication::winners_of(name).next().is_some()
+                || crate::conflicts::winners_of(name).next().is_some()
         };
         // `check_published` comes last, because a rename holds its lock until the tree has the new keys.
         self.mounts.is_writable(self.mount_of(op))

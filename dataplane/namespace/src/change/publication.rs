@@ -1,6 +1,7 @@
 //! Checks an upload before the tree shows it.
 
 use super::{WriteThrough, intent::Publish};
+use crate::conflicts::winners_of;
 use crate::{
     error::{Error, Result},
     paths::{join, segments},
@@ -10,19 +11,6 @@ use forebay_meta::{Command, Reply};
 use forebay_types::{
     Access, Attr, Code, Details, Fingerprint, Ino, MountId, Name, Op, Xattrs, object::Packed,
 };
-
-/// The names that a conflict copy may have lost. In a table directory, it has got a `_` in front.
-pub(super) fn winners_of(name: &Name) -> impl Iterator<Item = Name> {
-    let name = name.as_bytes();
-    let parts = name
-        .iter()
-        .rposition(|byte| *byte == b'.')
-        .map(|at| name.split_at(at));
-    let plain = parts.and_then(|(plain, rest)| rest.starts_with(b".conflict-").then_some(plain));
-    let both = [plain, plain.and_then(|plain| plain.strip_prefix(b"_"))];
-    both.into_iter()
-        .filter_map(|name| Name::new(name?.to_vec()).ok())
-}
 
 impl WriteThrough {
     /// Refuses a content that was uploaded to where its directory was before a rename.

@@ -6,10 +6,12 @@ use super::{
     renames::Renames,
 };
 use crate::{
+    conflicts::Conflicts,
     error::{Error, Result},
     metrics::Metrics,
     moments::{Moment, Moments},
     mounts::Mounts,
+    pipeline::Pipeline,
     ports::Journal,
 };
 use forebay_meta::{Command, DirState, Freeze, Meta, UfsKind};
@@ -25,12 +27,17 @@ pub(super) struct Context {
     pub(super) journal: Arc<dyn Journal>,
     pub(super) mounts: Arc<Mounts>,
     pub(super) metrics: Arc<Metrics>,
+    pub(super) conflicts: Arc<Conflicts>,
     pub(super) moments: Arc<Moments>,
     pub(super) renames: Arc<Renames>,
     pub(super) subscriptions: Arc<Subscriptions>,
 }
 
 impl Context {
+    pub(super) fn pipeline(&self, moment: Option<Moment>) -> Pipeline {
+        Pipeline::new(self.journal.clone(), self.conflicts.clone(), moment)
+    }
+
     pub(super) fn dir_state(&self, dir: Ino) -> Result<DirState> {
         if let Some(state) = self.meta.dir_state(dir)? {
             return Ok(state);

@@ -154,8 +154,9 @@ impl Names {
         self.context
             .expect_events(parent, moment.as_ref(), [(&name, Some(&kind))])?;
         let entries = vec![UfsEntry { name, kind }];
-        self.propose(moment, Command::UpsertEntries { parent, entries })
-            .await
+        let upsert = Command::UpsertEntries { parent, entries };
+        self.context.conflicts.note_compared(&upsert);
+        self.propose(moment, upsert).await
     }
 
     /// Proposes the result of a comparison that began at `moment`.

@@ -8,7 +8,8 @@ mod plan;
 mod refused;
 mod sender;
 
-use super::{Conflicts, key_locks::Subtree, run::Runner};
+use super::{key_locks::Subtree, run::Runner};
+use crate::conflicts::Conflicts;
 use crate::{
     error::{Error, Result},
     ports::Journal,
@@ -41,7 +42,7 @@ pub struct Outbox {
     journal: Arc<dyn Journal>,
     sync: Sync,
     runner: Arc<Runner>,
-    pub conflicts: Conflicts,
+    pub conflicts: Arc<Conflicts>,
     state: Mutex<State>,
     /// A mount has got its first rows, or a call has begun to wait.
     woken: Notify,
@@ -112,9 +113,9 @@ impl Outbox {
         let outbox = Arc::new(Outbox {
             meta: start.meta.clone(),
             journal: start.journal.clone(),
+            conflicts: sync.conflicts().clone(),
             sync,
             runner,
-            conflicts: Conflicts::new(start),
             state: Mutex::new(state),
             woken: Notify::new(),
             settled: Notify::new(),

@@ -7,7 +7,6 @@ use super::{
 };
 use crate::{
     error::{Error, Result},
-    pipeline::Pipeline,
     sync::{
         Sync,
         comparisons::Key,
@@ -114,7 +113,8 @@ impl Comparer {
             return Ok(Rest::Listing);
         }
         let store = context.mounts.store(self.mount)?;
-        let (mut pipeline, mut failure) = (Pipeline::new(context.journal.clone(), moment), None);
+        let mut pipeline = context.pipeline(moment);
+        let mut failure = None;
         let names: Vec<_> = news.0.into_iter().collect();
         for names in names.chunks(BATCH) {
             let groups = names

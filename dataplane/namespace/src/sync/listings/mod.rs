@@ -308,7 +308,7 @@ impl Listings {
             store: store.clone(),
             progress,
         };
-        let mut pipeline = Pipeline::new(self.context.journal.clone(), moment);
+        let mut pipeline = self.context.pipeline(moment);
         let is_excerpt = pages.is_some();
         let pages = match pages {
             Some(pages) => stream::iter(pages.into_iter().map(Ok)).boxed(),

@@ -7,7 +7,6 @@ use super::{Begun, Listings, SCAN};
 use crate::{
     error::{Result, blocking},
     moments::check,
-    pipeline::Pipeline,
     reserved::Reserved,
     single_flight::Progress,
     sync::{
@@ -374,7 +373,7 @@ impl Listings {
         let gone = found.gone.iter().map(|name| (name, None));
         self.context
             .expect_events(dir, begun.moment.as_ref(), changed.chain(gone))?;
-        let mut pipeline = Pipeline::new(self.context.journal.clone(), begun.moment.clone());
+        let mut pipeline = self.context.pipeline(begun.moment.clone());
         for command in commands {
             // The directory must not count as listed while an earlier command can still fail.
             self.context.metrics.changed(&pipeline.drain().await?);
