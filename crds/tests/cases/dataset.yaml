@@ -53,16 +53,16 @@ spec: {mounts: [{uri: "s3://bucket/a b/year=2026/a@b//ü", secretRef: {name: s}}
 refused: "spec.mounts[0].options.secretAccessKey: unknown field"
 spec: {mounts: [{uri: s3://a, secretRef: {name: s}, options: {secretAccessKey: abc}}]}
 ---
-refused: "spec.mounts[0]: supported options of s3:// are endpoint, region, pathStyle, anonymous, requesterPays, roleArn, tokenEndpoint, podIdentity, storageClass, sse, sseKmsKeyId, acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests"
+refused: "spec.mounts[0]: supported options of s3:// are endpoint, region, pathStyle, anonymous, requesterPays, roleArn, tokenEndpoint, podIdentity, storageClass, sse, sseKmsKeyId, acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests, opens"
 spec: {mounts: [{uri: s3://a, secretRef: {name: s}, options: {account: abc}}]}
 ---
-refused: "spec.mounts[0]: supported options of gs:// are endpoint, anonymous, identityProvider, gkeCluster, impersonate, tokenEndpoint, impersonationEndpoint, storageClass, kmsKeyName, acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests"
+refused: "spec.mounts[0]: supported options of gs:// are endpoint, anonymous, identityProvider, gkeCluster, impersonate, tokenEndpoint, impersonationEndpoint, storageClass, kmsKeyName, acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests, opens"
 spec: {mounts: [{uri: gs://a, secretRef: {name: s}, options: {region: eu}}]}
 ---
-refused: "spec.mounts[0]: supported options of az:// are endpoint, anonymous, account, tenantId, clientId, tokenEndpoint, storageClass, encryptionScope, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests"
+refused: "spec.mounts[0]: supported options of az:// are endpoint, anonymous, account, tenantId, clientId, tokenEndpoint, storageClass, encryptionScope, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing, syncRequests, opens"
 spec: {mounts: [{uri: az://a, secretRef: {name: s}, options: {region: eu}}]}
 ---
-refused: "spec.mounts[0]: supported options of hdfs:// are user, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, syncRequests"
+refused: "spec.mounts[0]: supported options of hdfs:// are user, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, syncRequests, opens"
 spec: {mounts: [{uri: "hdfs://a", options: {region: eu}}]}
 ---
 accepted: HDFS without a Secret, with two NameNodes
@@ -203,7 +203,7 @@ spec:
 refused: "spec.mounts[0].secondary.uri: must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix, hdfs://namenode:8020/directory, pvc://claim/directory or hf://org/model@revision, without user, password and '?'"
 spec: {mounts: [{uri: "s3://a", secondary: {uri: "file:///data"}}]}
 ---
-refused: "spec.mounts[0].secondary: supported options of hdfs:// are user, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, syncRequests"
+refused: "spec.mounts[0].secondary: supported options of hdfs:// are user, requestTimeout, syncTimeout, idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, syncRequests, opens"
 spec: {mounts: [{uri: "s3://a", secondary: {uri: "hdfs://b", options: {region: eu}}}]}
 ---
 refused: "spec.mounts[0].secondary: fileMode, dirMode, uid, gid and syncTimeout apply to both stores: set them in the options of the mount"
@@ -248,7 +248,7 @@ spec: {mounts: [{uri: "hf://org/model/.."}]}
 refused: "spec.mounts[0].secondary.uri: must have no empty name, . or .. in its path"
 spec: {mounts: [{uri: "s3://a", secondary: {uri: "pvc://nfs/.."}}]}
 ---
-refused: "spec.mounts[0]: supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid"
+refused: "spec.mounts[0]: supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid, opens"
 spec: {mounts: [{uri: "pvc://nfs", options: {region: eu}}]}
 ---
 refused: "spec.mounts[0].options.claimPath: unknown field"
@@ -281,7 +281,7 @@ spec: {mounts: [{uri: "hf://spaces/org/name"}]}
 refused: "spec.mounts[0]: uri must be hf://ORG/MODEL or hf://datasets/ORG/NAME, which @REVISION and /DIRECTORY may follow"
 spec: {mounts: [{uri: "hf://org/model@"}]}
 ---
-refused: "spec.mounts[0]: supported options of hf:// are endpoint, anonymous, connectTimeout, requestTimeout, idleTimeout, connections, retryBudget, fileMode, dirMode, uid, gid, retries"
+refused: "spec.mounts[0]: supported options of hf:// are endpoint, anonymous, connectTimeout, requestTimeout, idleTimeout, connections, retryBudget, fileMode, dirMode, uid, gid, retries, opens"
 spec: {mounts: [{uri: "hf://org/model", options: {region: eu}}]}
 ---
 refused: "spec.mounts[0].options.commit: unknown field"

@@ -45,7 +45,7 @@ pub use local::{
     Changes, Ensured, Hold, Homes, Keep, KeptDraft, LeaseEvent, LeaseId, LocalFile, LocalReader,
     LocalWorker, LocalWriter, Opened, Reservation, StreamEvent, Upload, is_in_memory,
 };
-pub use locks::{Held, LockSession, sharing};
+pub use locks::{Held, LockSession, sharing, skips_opens};
 pub use master::Master;
 pub use read::{Hinted, HomeReader, Kept, ReadAhead, RemoteReader};
 pub use session::Session;

@@ -48,13 +48,31 @@ pub async fn sharing(
     dir: Ino,
     or_below: bool,
 ) -> Result<v1::LocksEnabledResponse> {
+    let request = v1::LocksEnabledRequest {
+        dir: dir.0,
+        or_below,
+        is_mounting: false,
+    };
+    ask_sharing(master, request).await
+}
+
+/// Whether the kernel should open files without asking, in a new read-only mount of a directory.
+pub async fn skips_opens(master: &Master, dir: Ino) -> Result<bool> {
+    let request = v1::LocksEnabledRequest {
+        dir: dir.0,
+        or_below: true,
+        is_mounting: true,
+    };
+    Ok(ask_sharing(master, request).await?.skips_opens)
+}
+
+async fn ask_sharing(
+    master: &Master,
+    request: v1::LocksEnabledRequest,
+) -> Result<v1::LocksEnabledResponse> {
     let ask = || {
-        let (mut locks, dir) = (master.locks(), dir.0);
-        async move {
-            locks
-                .enabled(v1::LocksEnabledRequest { dir, or_below })
-                .await
-        }
+        let mut locks = master.locks();
+        async move { locks.enabled(request).await }
     };
     let answer = master.retrying("ask for cluster locks", ask).await?;
     Ok(answer.into_inner())

@@ -91,6 +91,9 @@ impl FuseHost {
                 };
                 fs = fs.writable(with).await?;
             }
+            if fs.should_skip_opens().await {
+                fs.skip_opens();
+            }
             fs.resume_dirty().await.context(
                 "cannot resume the files that the under store does not have; they stay in the cache, so start again",
             )?;

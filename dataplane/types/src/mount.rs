@@ -4,8 +4,9 @@ use crate::{
     Access, Attr, FileKind, Level, Quotas, Sealed, SealedId, Side, duration,
     mount_option::{
         CACHE_PREFIX, COMMIT, COPIES, DIR_MODE, FILE_MODE, FROZEN, GID, ISOLATED, LINKS,
-        LINKS_COPY, LISTING, LIVE, LOCKS, LOCKS_CLUSTER, MARKERS, QUOTA, READERS, READERS_SNAPSHOT,
-        SECONDARY, STRICT, STRICT_ON, UID, WRITE, WRITE_BACK, WRITE_OFF, parse_mode,
+        LINKS_COPY, LISTING, LIVE, LOCKS, LOCKS_CLUSTER, MARKERS, OPENS, OPENS_CHECK, OPENS_SKIP,
+        QUOTA, READERS, READERS_SNAPSHOT, SECONDARY, STRICT, STRICT_ON, UID, WRITE, WRITE_BACK,
+        WRITE_OFF, parse_mode,
     },
     policy::tenant_of,
 };
@@ -125,6 +126,16 @@ impl<C: PartialEq> MountSpec<C> {
             .filter(|name| !name.is_empty())
     }
 
+    /// Whether the kernel opens its files without the FUSE host. `None`: it may, if most bytes are in small files.
+    pub fn skips_opens(&self) -> Option<bool> {
+        match self.options.get(OPENS).map(String::as_str) {
+            Some(OPENS_SKIP) => Some(true),
+            Some(OPENS_CHECK) => Some(false),
+            // Only these never compare a file or probe a key when it is opened.
+            _ => self.frozen().or(self.commit()).is_none().then_some(false),
+        }
+    }
+
     /// The commit of its repository.
     pub fn commit(&self) -> Option<&str> {
         self.options.get(COMMIT).map(String::as_str)
@@ -217,12 +228,17 @@ impl<C: PartialEq> MountSpec<C> {
         })
     }
 
-    /// Refuses options of strict metadata that could not take effect.
+    /// Refuses options on freshness that could not take effect.
     pub fn check_strict(&self) -> Result<(), String> {
         let is_on = self.options.get(STRICT).is_some_and(|it| it == STRICT_ON);
         if self.frozen().is_some() && (is_on || self.options.contains_key(MARKERS)) {
             return Err(format!(
                 "a frozen mount does not follow its store: remove {FROZEN}, or {STRICT}={STRICT_ON} and {MARKERS}"
+            ));
+        }
+        if self.skips_opens() == Some(true) && self.is_writable() {
+            return Err(format!(
+                "the opens of a writable mount cannot be skipped: remove {OPENS}={OPENS_SKIP}, or {WRITE}"
             ));
         }
         if is_on && self.is_unlisted() {

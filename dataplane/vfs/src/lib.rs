@@ -27,7 +27,7 @@ pub mod volume;
 
 pub use draft::{DirtySnapshot, DraftId, Durability, Observer, Place, Snapshot, now_ns};
 pub use namespace::{Barrier, Invalidation, Leased, Listed, Listing, Namespace, Resolved, Usage};
-pub use read::{Data, FileHomes, Located, ReadHandle, Source, seems_cached};
+pub use read::{Data, FileHomes, KeptFiles, Located, ReadHandle, Source, seems_cached};
 pub use served::Served;
 pub use user::as_user;
 pub use vfs::{NodeWorker, Vfs};

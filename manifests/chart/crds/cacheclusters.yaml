@@ -539,6 +539,13 @@ spec:
                           listing:
                             description: "`false` for a bucket whose objects may be read but not listed: files open by path, and directories cannot be read. Defaults to `true`. Only for s3, gs and az."
                             type: boolean
+                          opens:
+                            description: "With `skip`, the kernel opens the files of a read-only mount without asking, which suits small files. `auto`: if they are frozen and mostly small. Defaults to `auto`."
+                            enum:
+                            - auto
+                            - check
+                            - skip
+                            type: string
                           pathStyle:
                             description: "`true` requests `http://host/bucket/key`, `false` requests `http://bucket.host/key`. Only for s3."
                             x-kubernetes-preserve-unknown-fields: true
@@ -722,31 +729,34 @@ spec:
                         requesterPays, roleArn, tokenEndpoint, podIdentity, storageClass, sse, sseKmsKeyId, acl,
                         connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
                         listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing,
-                        syncRequests
+                        syncRequests, opens
                       rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: >-
                         supported options of gs:// are endpoint, anonymous, identityProvider,
                         gkeCluster, impersonate, tokenEndpoint, impersonationEndpoint, storageClass, kmsKeyName,
                         acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
                         listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries,
-                        listing, syncRequests
+                        listing, syncRequests, opens
                       rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.podIdentity) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: >-
                         supported options of az:// are endpoint, anonymous, account, tenantId,
                         clientId, tokenEndpoint, storageClass, encryptionScope, connectTimeout, requestTimeout,
                         syncTimeout, idleTimeout, connections, retryBudget, links, symlinks, fileMode,
-                        dirMode, uid, gid, retries, listing, syncRequests
+                        dirMode, uid, gid, retries, listing, syncRequests, opens
                       rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.podIdentity) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.user))"
                     - message: >-
                         supported options of hdfs:// are user, requestTimeout, syncTimeout,
                         idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode,
-                        uid, gid, retries, syncRequests
+                        uid, gid, retries, syncRequests, opens
                       rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.listing) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
-                    - message: supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid
+                    - message: >-
+                        supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid,
+                        opens
                       rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retryBudget) || has(self.options.retries) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: >-
                         supported options of hf:// are endpoint, anonymous, connectTimeout,
-                        requestTimeout, idleTimeout, connections, retryBudget, fileMode, dirMode, uid, gid, retries
+                        requestTimeout, idleTimeout, connections, retryBudget, fileMode, dirMode, uid, gid, retries,
+                        opens
                       rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.links) || has(self.options.symlinks) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: auth is required for a bucket
                       rule: has(self.auth) || self.uri.startsWith('hdfs://')
@@ -1049,6 +1059,13 @@ spec:
                           listing:
                             description: "`false` for a bucket whose objects may be read but not listed: files open by path, and directories cannot be read. Defaults to `true`. Only for s3, gs and az."
                             type: boolean
+                          opens:
+                            description: "With `skip`, the kernel opens the files of a read-only mount without asking, which suits small files. `auto`: if they are frozen and mostly small. Defaults to `auto`."
+                            enum:
+                            - auto
+                            - check
+                            - skip
+                            type: string
                           pathStyle:
                             description: "`true` requests `http://host/bucket/key`, `false` requests `http://bucket.host/key`. Only for s3."
                             x-kubernetes-preserve-unknown-fields: true
@@ -1206,31 +1223,34 @@ spec:
                         requesterPays, roleArn, tokenEndpoint, podIdentity, storageClass, sse, sseKmsKeyId, acl,
                         connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
                         listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries, listing,
-                        syncRequests
+                        syncRequests, opens
                       rule: "!has(self.options) || !self.uri.startsWith('s3://') || !(has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: >-
                         supported options of gs:// are endpoint, anonymous, identityProvider,
                         gkeCluster, impersonate, tokenEndpoint, impersonationEndpoint, storageClass, kmsKeyName,
                         acl, connectTimeout, requestTimeout, syncTimeout, idleTimeout, connections,
                         listParallel, retryBudget, links, symlinks, fileMode, dirMode, uid, gid, retries,
-                        listing, syncRequests
+                        listing, syncRequests, opens
                       rule: "!has(self.options) || !self.uri.startsWith('gs://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.podIdentity) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: >-
                         supported options of az:// are endpoint, anonymous, account, tenantId,
                         clientId, tokenEndpoint, storageClass, encryptionScope, connectTimeout, requestTimeout,
                         syncTimeout, idleTimeout, connections, retryBudget, links, symlinks, fileMode,
-                        dirMode, uid, gid, retries, listing, syncRequests
+                        dirMode, uid, gid, retries, listing, syncRequests, opens
                       rule: "!has(self.options) || !self.uri.startsWith('az://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.podIdentity) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.listParallel) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.user))"
                     - message: >-
                         supported options of hdfs:// are user, requestTimeout, syncTimeout,
                         idleTimeout, connections, listParallel, retryBudget, links, symlinks, fileMode, dirMode,
-                        uid, gid, retries, syncRequests
+                        uid, gid, retries, syncRequests, opens
                       rule: "!has(self.options) || !self.uri.startsWith('hdfs://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.listing) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope))"
-                    - message: supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid
+                    - message: >-
+                        supported options of pvc:// are links, symlinks, fileMode, dirMode, uid, gid,
+                        opens
                       rule: "!has(self.options) || !self.uri.startsWith('pvc://') || !(has(self.options.endpoint) || has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.connectTimeout) || has(self.options.requestTimeout) || has(self.options.syncTimeout) || has(self.options.idleTimeout) || has(self.options.connections) || has(self.options.listParallel) || has(self.options.retryBudget) || has(self.options.retries) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: >-
                         supported options of hf:// are endpoint, anonymous, connectTimeout,
-                        requestTimeout, idleTimeout, connections, retryBudget, fileMode, dirMode, uid, gid, retries
+                        requestTimeout, idleTimeout, connections, retryBudget, fileMode, dirMode, uid, gid, retries,
+                        opens
                       rule: "!has(self.options) || !self.uri.startsWith('hf://') || !(has(self.options.region) || has(self.options.requesterPays) || has(self.options.roleArn) || has(self.options.tokenEndpoint) || has(self.options.podIdentity) || has(self.options.storageClass) || has(self.options.sse) || has(self.options.sseKmsKeyId) || has(self.options.acl) || has(self.options.syncTimeout) || has(self.options.listParallel) || has(self.options.links) || has(self.options.symlinks) || has(self.options.listing) || has(self.options.syncRequests) || has(self.options.identityProvider) || has(self.options.gkeCluster) || has(self.options.impersonate) || has(self.options.impersonationEndpoint) || has(self.options.kmsKeyName) || has(self.options.account) || has(self.options.tenantId) || has(self.options.clientId) || has(self.options.encryptionScope) || has(self.options.user))"
                     - message: auth is required for a bucket
                       rule: has(self.auth) || self.uri.startsWith('hdfs://')

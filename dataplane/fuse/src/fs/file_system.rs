@@ -23,9 +23,11 @@ use crate::{
     inodes::{Backing, Inodes, is_link, is_mutable, master_ino},
     metrics::Metrics,
 };
-use forebay_client::{LocalWorker, LockSession, disk::Disk, sharing};
+use forebay_client::{LocalWorker, LockSession, disk::Disk, sharing, skips_opens};
 use forebay_types::{Attr, Code, FileKind, Ino, Name, Special};
-use forebay_vfs::{Entry, Leased, Namespace, Place, Served, Space, Target, Usage, Vfs, Volume};
+use forebay_vfs::{
+    Entry, KeptFiles, Leased, Namespace, Place, Served, Space, Target, Usage, Vfs, Volume,
+};
 use futures::FutureExt as _;
 use parking_lot::{Mutex, RwLock};
 use quick_cache::sync::Cache;
@@ -48,6 +50,8 @@ pub struct Fs<B> {
     pub(super) reading: Arc<Reading<B>>,
     /// `None` in a read-only mount.
     pub(super) writing: Option<Writing>,
+    /// Set if the kernel opens files without asking, so that only reads arrive.
+    pub(super) unopened: Option<Arc<KeptFiles>>,
     pub(super) drafts: Arc<OpenDrafts<B>>,
     pub(super) second_opens: SecondOpens,
     pub(super) paths: Paths,
@@ -110,6 +114,7 @@ impl<B: Backing> Fs<B> {
             volume_id: None,
             reading,
             writing: None,
+            unopened: None,
             second_opens: SecondOpens::default(),
             paths: Paths::default(),
             directories: Directories::default(),
@@ -163,6 +168,31 @@ impl<B: Backing> Fs<B> {
             drafts,
             ..self
         })
+    }
+
+    /// Whether a new mount should [skip opens](Fs::skip_opens). In doubt, it does not.
+    pub(crate) async fn should_skip_opens(&self) -> bool {
+        match self.nearest_directory().await {
+            Ok(Some(dir)) if !self.is_writable() => {
+                let skips = skips_opens(self.namespace().master(), dir).await;
+                skips.unwrap_or(false)
+            }
+            _ => false,
+        }
+    }
+
+    /// Lets the kernel open files without asking. It never asks again then, so a successor must do the same.
+    pub(crate) fn skip_opens(&mut self) {
+        self.unopened = Some(KeptFiles::start(self.vfs.clone()));
+    }
+
+    pub(crate) fn skips_opens(&self) -> bool {
+        self.unopened.is_some()
+    }
+
+    /// Whether the kernel may ever read a file by itself.
+    pub(crate) fn has_use_for_passthrough(&self) -> bool {
+        !self.skips_opens() && self.writing.as_ref().is_none_or(|it| it.has_snapshots)
     }
 
     /// Whether the mounts at the root and below have locks that count on all nodes, and `readers=snapshot`. A missing root is reported later.
@@ -481,6 +511,10 @@ impl<B: Backing> Fs<B> {
             });
         };
         let attr = self.volume().attr(Target::Inode(known)).await?;
+        if attr.value.ino != known && self.skips_opens() {
+            // A program may have it open, and would see its bytes cut to the size of the successor.
+            return Err(stale(node));
+        }
         let mut shown = Leased {
             value: Attr {
                 ino: node,

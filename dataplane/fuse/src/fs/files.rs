@@ -218,6 +218,12 @@ impl<B: Backing> Fs<B> {
 
     /// Reads from an open file; cut at the end of the file.
     pub async fn read(&self, node: Ino, range: Range<u64>) -> Result<Data> {
+        if let Some(files) = &self.unopened {
+            let read = Box::pin(files.read(master_ino(node), range)).await;
+            let data = read.map_err(|error| Failure::from(error).of_reading())?;
+            self.metrics.bytes_read.inc_by(data.len() as u64);
+            return Ok(data);
+        }
         let Some(draft) = is_mutable(node).then(|| self.drafts.reader(node)).flatten() else {
             return self
                 .reading

@@ -294,6 +294,9 @@ impl Invalidator {
         // this process has yet to answer, and a process killed meanwhile could not end.
         if self.mount.fs.inodes().is_open(ino) {
             forget_attributes(&self.mount.device, ino);
+        } else if self.mount.fs.skips_opens() {
+            // Any file may be open.
+            self.send(&[forget_content(ino)]);
         } else {
             send_all(&self.mount.device, &forget_content(ino));
         }

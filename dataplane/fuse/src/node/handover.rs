@@ -22,6 +22,8 @@ pub(super) struct Handover {
     pub(super) capabilities: u64,
     /// The `fsGroup`.
     pub(super) group: Option<u32>,
+    /// The kernel opens files without asking.
+    pub(super) skips_opens: bool,
     /// The mount.
     pub(super) device: File,
     /// The record, and the table of open inodes.
@@ -42,6 +44,7 @@ impl Handover {
             volume,
             capabilities,
             group,
+            skips_opens,
         } = read(&file)?;
         anyhow::ensure!(capabilities != 0, "it was never served");
         let volume = volume.unwrap_or_default();
@@ -51,6 +54,7 @@ impl Handover {
             volume,
             capabilities,
             group,
+            skips_opens,
             device: device.into(),
             has_requests: keeper.get(&format!("{REQUESTS}/{id}"))?.is_some(),
             file,
@@ -145,6 +149,7 @@ mod tests {
                 ..Volume::default()
             }),
             capabilities: 0,
+            skips_opens: true,
         };
         let file = create(&record).unwrap();
         assert_eq!(read(&file).unwrap(), record);

@@ -77,7 +77,7 @@ pub(super) async fn serve(node: &NodeContext, volume: Volume) -> Result<Served, 
         .check(Path::new(&volume.mount_point))
         .await
         .map_err(|error| Status::failed_precondition(error.to_string()))?;
-    let prepared = prepare(node, &volume, false).await?;
+    let mut prepared = prepare(node, &volume, false).await?;
     let root = prepared.fs.require_root().await;
     root.map_err(|failure| {
         let code = if failure.errno == Code::NotFound.errno() {
@@ -87,10 +87,15 @@ pub(super) async fn serve(node: &NodeContext, volume: Volume) -> Result<Served, 
         };
         status(code, failure.to_string())
     })?;
+    let skips_opens = prepared.fs.should_skip_opens().await;
+    if skips_opens {
+        prepared.fs.skip_opens();
+    }
     let record = |capabilities| HandoverRecord {
         volume: Some(volume.clone()),
         capabilities,
         group: None,
+        skips_opens,
     };
     let cannot = |error: io::Error| {
         let text = format!("cannot mount at {}: {error}", volume.mount_point);
@@ -105,6 +110,7 @@ pub(super) async fn serve(node: &NodeContext, volume: Volume) -> Result<Served, 
         volume: volume.clone(),
         capabilities: 0,
         group: None,
+        skips_opens,
         device,
         file,
         has_requests: false,
@@ -151,7 +157,7 @@ pub(super) async fn take_over(
         Code::UpgradePending => TakeoverError::Declined(status.message().to_owned()),
         _ => TakeoverError::NotYet(status.message().to_owned()),
     };
-    let prepared = prepare(node, &volume, true).await.map_err(refused)?;
+    let mut prepared = prepare(node, &volume, true).await.map_err(refused)?;
     let table = handover.file.try_clone().and_then(HandoverTable::open);
     let (mut table, rows) = table.map_err(failed)?;
     let open = takeover::close_idle(&handover.device, &mut table, rows);
@@ -159,6 +165,9 @@ pub(super) async fn take_over(
     let device = handover.device.try_clone().map_err(failed)?;
     let link = Link::Inherited(device, handover.capabilities);
     prepared.fs.set_group(handover.group);
+    if handover.skips_opens {
+        prepared.fs.skip_opens();
+    }
     let record = handover.file.try_clone().map_err(failed)?;
     let served = prepared
         .serve(node, volume, mount_point, link, record)
@@ -295,6 +304,7 @@ impl Served {
                 volume,
                 capabilities: self.capabilities(),
                 group,
+                skips_opens: self.host.as_ref().is_some_and(|it| it.fs().skips_opens()),
             },
         )?;
         if let Some(host) = &self.host

@@ -10,12 +10,14 @@ use crate::{
 use forebay_meta::{Command, HolderState, LockChange, LockCommand, LockPlan, Locks, Meta};
 use forebay_namespace::{
     change::Claim,
-    error::{Error, Result},
+    error::{Error, Result, blocking},
     ports::Journal as _,
     tree::unknown,
 };
 use forebay_proto::v1::{self, lock_request::Action, locks_server};
-use forebay_types::{Code, Conflict, Ino, Level, Lock, LockKind, LockSessionId, MountSpec, Name};
+use forebay_types::{
+    Code, Conflict, Ino, Level, Lock, LockKind, LockSessionId, MountId, MountSpec, Name,
+};
 use std::{
     ffi::OsStr,
     os::unix::ffi::OsStrExt as _,
@@ -258,7 +260,7 @@ impl Call<'_> {
 }
 
 /// The mount of a directory, and those below it.
-fn mounts_around(meta: &Meta, dir: Ino) -> Result<Vec<Arc<MountSpec>>> {
+fn mounts_around(meta: &Meta, dir: Ino) -> Result<Vec<(MountId, Arc<MountSpec>)>> {
     let path = meta.path(dir)?.ok_or_else(|| unknown(dir))?;
     let path = Path::new(OsStr::from_bytes(&path));
     let own = meta.dir_state(dir)?.and_then(|state| state.mount);
@@ -266,7 +268,7 @@ fn mounts_around(meta: &Meta, dir: Ino) -> Result<Vec<Arc<MountSpec>>> {
         .mounts()
         .into_iter()
         .filter(|(id, mount)| Some(*id) == own || Path::new(&mount.spec.path).starts_with(path))
-        .map(|(_, mount)| mount.spec)
+        .map(|(id, mount)| (id, mount.spec))
         .collect())
 }
 
@@ -284,19 +286,28 @@ impl locks_server::Locks for LockService {
     ) -> std::result::Result<Response<v1::LocksEnabledResponse>, Status> {
         self.metrics.call("LocksEnabled");
         let (node, dir) = (node_of(&request), Ino(request.get_ref().dir));
-        let or_below = request.get_ref().or_below;
+        let v1::LocksEnabledRequest {
+            or_below,
+            is_mounting,
+            ..
+        } = request.into_inner();
         let term = self.leadership.confirmed_term().await?;
         if let Some(node) = self.authorizer.restrict(node.as_deref()) {
             // A FUSE host may ask about a directory above that of its ticket.
             node.admit(Need::Traverse, &node.path(dir)?).await?;
         }
         let meta = term.namespace.meta();
-        let mut mounts = if or_below {
+        let around = if or_below {
             mounts_around(meta, dir)?
         } else {
             Vec::new()
         };
+        let mut mounts: Vec<_> = around.iter().map(|(_, spec)| spec.clone()).collect();
         mounts.retain(|spec| spec.is_writable() || spec.is_scratch());
+        let skips_opens = is_mounting && {
+            let meta = meta.clone();
+            blocking(move || super::opens::are_skipped(&meta, dir, &around)).await??
+        };
         Ok(Response::new(v1::LocksEnabledResponse {
             enabled: has_cluster_locks(meta, dir)?
                 || mounts
@@ -304,6 +315,7 @@ impl locks_server::Locks for LockService {
                     .any(|spec| spec.has_cluster_locks(meta.level())),
             has_snapshots: !mounts.is_empty() && mounts.iter().all(|spec| spec.has_snapshots()),
             is_writable: !mounts.is_empty(),
+            skips_opens,
         }))
     }
 

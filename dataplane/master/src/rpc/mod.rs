@@ -16,6 +16,7 @@ mod locations;
 mod locks;
 pub(crate) mod metadata;
 mod mount;
+mod opens;
 mod problems;
 pub(crate) mod raft;
 mod reads;

@@ -90,6 +90,8 @@ mount_options! {
     FROZEN = "frozen", Text, Described("not frozen"),
         "Lists a read-only mount once, and keeps those names and versions until this name changes",
         not_in_datasets();
+    OPENS = "opens", OneOf(&["auto", OPENS_CHECK, OPENS_SKIP]), Value("auto"),
+        "With `skip`, the kernel opens the files of a read-only mount without asking, which suits small files. `auto`: if they are frozen and mostly small";
     EVENTS = "events", Events, Described("none"),
         "Source of notifications about changes in the store; while it is healthy, `sync=auto` means one hour",
         of(CHANGING), selects_service(), not_in_datasets();
@@ -157,6 +159,12 @@ pub const LOCKS_CLUSTER: &str = "cluster";
 
 /// The value of [`READERS`] with which a reader keeps the version that it has opened.
 pub const READERS_SNAPSHOT: &str = "snapshot";
+
+/// The value of [`OPENS`] with which the FUSE host answers each open.
+pub const OPENS_CHECK: &str = "check";
+
+/// The value of [`OPENS`] with which it sees none.
+pub const OPENS_SKIP: &str = "skip";
 
 /// The value of [`STRICT`] that applies it to listings, to gateways, and to table directories.
 pub const STRICT_AUTO: &str = "auto";

@@ -20,6 +20,7 @@ mod model;
 mod mounter;
 mod old_kernel;
 mod one_winner;
+mod opens;
 pub(crate) mod program;
 mod provisioned;
 mod renamed_elsewhere;

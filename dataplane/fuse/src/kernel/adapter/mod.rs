@@ -67,13 +67,16 @@ pub(crate) struct Adapter {
 /// The capabilities that a mount uses if the kernel has them.
 pub(crate) fn wanted_capabilities(fs: &Fs<BackingFile>) -> u64 {
     // `ALLOW_IDMAP` is for pods with their own user namespace.
-    let always = capability::ASYNC_READ
+    let mut always = capability::ASYNC_READ
         | capability::ASYNC_DIO
         | capability::PARALLEL_DIROPS
         | capability::HAS_IOCTL_DIR
-        | capability::PASSTHROUGH
         | capability::DIRECT_IO_ALLOW_MMAP
         | capability::ALLOW_IDMAP;
+    if fs.has_use_for_passthrough() {
+        // It takes one of the kernel's two levels of stacked file systems.
+        always |= capability::PASSTHROUGH;
+    }
     if !fs.is_writable() {
         // In a writable mount, the kernel could not keep these attributes.
         return always | capability::DO_READDIRPLUS | capability::READDIRPLUS_AUTO;
@@ -122,6 +125,8 @@ impl Adapter {
             Operation::Create { name, mode, flags } => {
                 self.create(request, name, mode, flags, reply);
             }
+            // The kernel sends no further open or release after `ENOSYS`.
+            Operation::Open { .. } if self.fs.skips_opens() => reply.error(libc::ENOSYS),
             Operation::Open {
                 flags,
                 clears_set_ids,

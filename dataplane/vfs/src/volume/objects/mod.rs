@@ -20,22 +20,21 @@ mod change;
 mod copy;
 mod describe;
 mod draft;
-mod open;
 mod read;
 
+pub use crate::read::OpenObject;
 pub use change::NewObject;
 pub use copy::Kept;
 pub use describe::Description;
 pub(super) use draft::Key;
 pub use draft::ObjectDraft;
-pub use open::OpenObject;
 pub use read::Object;
 
 use super::Volume;
+use crate::read::KeptFiles;
 use describe::Descriptions;
 use forebay_client::Result;
 use forebay_proto::v1::keys_client::KeysClient;
-use open::OpenObjects;
 use std::sync::Arc;
 use tonic::{Response, Status, transport::Channel};
 
@@ -43,7 +42,7 @@ use tonic::{Response, Status, transport::Channel};
 #[derive(Clone)]
 pub struct Objects {
     volume: Volume,
-    open: Arc<OpenObjects>,
+    open: Arc<KeptFiles>,
     descriptions: Arc<Descriptions>,
 }
 
@@ -52,7 +51,7 @@ impl Objects {
     /// runtime.
     pub fn new(volume: Volume) -> Objects {
         Objects {
-            open: OpenObjects::start(volume.vfs().clone()),
+            open: KeptFiles::start(volume.vfs().clone()),
             descriptions: Arc::default(),
             volume,
         }
