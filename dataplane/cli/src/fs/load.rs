@@ -148,15 +148,20 @@ fn is_transient(ended: &Result<Option<JobProgress>, Status>) -> bool {
 fn summary(done: &JobProgress, took: Duration, metadata_only: bool, json: bool) {
     let seconds = took.as_secs_f64().max(1e-3);
     let fetched = done.files_done - done.files_cached_before.min(done.files_done);
+    let bytes = if metadata_only {
+        done.bytes_total
+    } else {
+        done.bytes_done
+    };
     if json {
         let line = serde_json::json!({
-            "finished": done.finished, "files": done.files_done, "bytes": done.bytes_done,
+            "finished": done.finished, "files": done.files_done, "bytes": bytes,
             "files_cached_before": done.files_cached_before, "files_failed": done.files_failed,
             "seconds": seconds,
         });
         println!("{line}");
     } else if metadata_only {
-        let size = output::size(done.bytes_done);
+        let size = output::size(bytes);
         println!(
             "listed {} files, {size} in {seconds:.1} s; {} failed",
             done.files_done, done.files_failed

@@ -265,7 +265,7 @@ impl Running<'_> {
                     self.progress.found(size);
                     // An empty file has nothing to load.
                     if self.load.metadata_only || size == 0 {
-                        self.progress.done(size, false);
+                        self.progress.done(0, false);
                     } else {
                         self.waiting.push_back(id.ino);
                     }

@@ -63,3 +63,13 @@ fn free_names_the_worker_that_it_skips() {
     assert!(first["name"].as_str().unwrap().starts_with(&address));
     assert_eq!(first["state"], "missing");
 }
+
+#[test]
+fn a_load_of_names_has_loaded_no_bytes() {
+    let bed = Bed::start("s3://data");
+    bed.world.put("file", 1, MIB);
+    let listed = fs(&bed, "load --metadata-only /");
+    assert!(listed.contains("1.0 MiB"), "{listed}");
+    let job = &bed.console("jobs")["rows"][0];
+    assert_eq!([&job["files_done"], &job["bytes_done"]], [1, 0]);
+}

@@ -76,3 +76,19 @@ fn loads_and_warm_ups_are_listed_and_can_be_cancelled() {
         "{refusal}"
     );
 }
+
+#[test]
+fn a_warm_up_that_cannot_fit_counts_what_stayed_and_names_the_limit() {
+    let world = World::new();
+    super::fill(&world, "set", 64, 2 * MIB);
+    let cluster = Cluster::start(world, 1, 64 * MIB, &[]);
+    let spec = v1::WarmupSpec {
+        path: "/set".into(),
+        ..v1::WarmupSpec::default()
+    };
+    cluster.warm_up("set", "1", spec);
+    let job = when(&cluster.at(0, ""), "warm-up", "failed");
+    assert!(job["bytes_done"].as_u64().unwrap() <= 64 * MIB, "{job}");
+    let reason = job["failures"][0]["reason"].as_str().unwrap();
+    assert!(reason.contains("the tiers hold 64"), "{reason}");
+}
