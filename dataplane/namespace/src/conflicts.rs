@@ -47,7 +47,8 @@ impl Conflicts {
         if winners_of(name).next().is_none() {
             return;
         }
-        let (place, mut places) = ((dir, name.clone()), self.places.lock());
+        let place = (dir, name.clone());
+        let mut places = self.places.lock();
         if !places.contains(&place) {
             self.metrics.conflict_copies.inc();
             places.push_front(place);

@@ -596,9 +596,3 @@ fn cannot_cache(error: &forebay_cache::Error) -> Error {
     };
     Error::new(code, chain(error))
 }
-
-/// The end of the next step of a transfer: at most `step` bytes, and never past a page boundary.
-pub(crate) fn step(offset: u64, end: u64, step: u64) -> u64 {
-    let boundary = (offset + 1).next_multiple_of(PAGE_SIZE);
-    (offset + step).min(boundary).min(end)
-}

@@ -1,4 +1,4 @@
-//! Plans which directories to list, from those that clients have waited for.
+//! Plans which directories to list. Its input is the listings that clients have waited for.
 //!
 //! | Rule | The clients | Is listed |
 //! |---|---|---|

@@ -3,7 +3,7 @@
 use forebay_types::Ino;
 use std::collections::HashMap;
 
-/// Directories that wait for their time, and those that are being listed. Others are compared when they are due.
+/// Directories that are scheduled or being listed. Others are compared when they are due.
 const MAX_PLANNED: usize = 32_768;
 /// Listings after a proven use. A reader who shuffles many directories may leave one alone for minutes.
 const ROUNDS: u8 = 3;

@@ -111,9 +111,9 @@ pub struct Question {
 pub enum Scope {
     /// In the same directory.
     Directory,
-    /// Also in other directories, up to one that was never listed.
+    /// Also in other directories, until the first unlisted directory.
     Listed,
-    /// Also in those that have to be listed first.
+    /// Also in directories that have to be listed first.
     Tree,
 }
 

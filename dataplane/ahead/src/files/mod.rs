@@ -1,4 +1,4 @@
-//! Plans which files to load, from those that are opened.
+//! Plans which files to load. Its input is the opens of a mount.
 //!
 //! [`in_order`] follows readers that go by the order of names. A miss of any other reader may load its [`neighbours`].
 

@@ -221,4 +221,22 @@ mod tests {
             "loaded before"
         );
     }
+
+    #[test]
+    fn only_a_dataset_that_was_read_cold_should_be_warmed_up() {
+        let advice = |bytes_missed| {
+            let traffic = Traffic {
+                bytes_read: 100,
+                bytes_missed,
+                ..Traffic::default()
+            };
+            let worker = WorkerActivity {
+                traffic: Some(traffic),
+                ..WorkerActivity::default()
+            };
+            volume(Some(&worker), traffic, false).1
+        };
+        assert!(advice(100).unwrap().contains("warm the Dataset up"));
+        assert_eq!(advice(0), None);
+    }
 }

@@ -5,7 +5,7 @@ use forebay_namespace::error::Result;
 use forebay_types::{FileKind, Ino, Level, MountId, MountSpec, PAGE_SIZE};
 use std::{ops::ControlFlow, sync::Arc};
 
-/// Entries by which the sizes of a tree are judged.
+/// Entries that are sampled to judge the sizes of a tree.
 const SAMPLE: u64 = 50_000;
 
 /// `mounts`: that of the directory, and those below it. Blocks on disks.

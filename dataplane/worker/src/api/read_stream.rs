@@ -3,7 +3,7 @@
 
 use crate::{
     draft::unreadable,
-    engine::{Engine, step},
+    engine::Engine,
     fill::{Access, FillHandle, Pattern},
     source::{Fetch, Reach, schedule::Urgency},
 };
@@ -275,4 +275,10 @@ async fn read(engine: &Engine, file: &Arc<File>, range: Range<u64>) -> io::Resul
         Ok(Bytes::from_owner(buffer))
     };
     engine.disk.blocking(rest).await
+}
+
+/// The end of the next step of a transfer: at most `step` bytes, and never past a page boundary.
+fn step(offset: u64, end: u64, step: u64) -> u64 {
+    let boundary = (offset + 1).next_multiple_of(PAGE_SIZE);
+    (offset + step).min(boundary).min(end)
 }

@@ -1,4 +1,4 @@
-//! Counts the misses and hits by which whole directories and batches of files are fetched.
+//! Counts the misses and hits that decide when to fetch whole directories and batches of files.
 
 use super::{MetaCache, Trust};
 use crate::namespace::Listing;
