@@ -84,6 +84,28 @@ fn a_clone_is_copied_by_the_store_and_shares_the_cache() {
 }
 
 #[test]
+fn only_the_store_says_that_a_directory_is_empty() {
+    let node = Node::start();
+    node.world.put("x/team/other/file", 1, 1);
+    let at = writable_volume(&node, "through");
+    fs::read_dir(at.join("team")).unwrap().count();
+    let check = |name: &str| {
+        let checked = node.run_job(Kind::RequireEmpty, &format!("/ns/x/team/{name}"), "");
+        checked.map_err(|status| status.message().to_owned())
+    };
+    // The masters have just listed their parent.
+    node.world.put("x/team/new/file", 1, 1);
+    node.world.put("x/team/file", 1, 1);
+    assert!(check("new").unwrap_err().contains("has files"));
+    assert!(check("file").unwrap_err().contains("is a file"));
+    check("absent").unwrap();
+
+    node.world.put("x/team/refused/file", 1, 1);
+    let _denied = node.world.server.inject(Fault::new(Effect::AccessDenied));
+    check("refused").unwrap_err();
+}
+
+#[test]
 fn a_clone_from_another_store_passes_through_the_leader() {
     let node = Node::start();
     let (source, bytes) = (

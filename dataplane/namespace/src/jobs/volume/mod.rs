@@ -12,6 +12,7 @@ use crate::{
         Context,
         table::{self, Job, Spec, Work},
     },
+    paths::segments,
     tree::{DIR_BATCH, Resolved},
 };
 use forebay_proto::v1::{VolumeJob, volume_job::Kind};
@@ -99,6 +100,10 @@ fn count_done(job: &Job) {
 
 async fn require_empty(context: &Context, path: &str) -> Result<()> {
     match find(context, path).await? {
+        Some(file) if file.attr.kind == FileKind::File => Err(Error::new(
+            Code::NotDirectory,
+            format!("{path} is a file: remove it, or choose another name"),
+        )),
         Some(dir) if !entries(context, dir.attr.ino, &mut None).await?.is_empty() => {
             Err(Error::new(
                 Code::NotEmpty,
@@ -113,6 +118,7 @@ async fn require_empty(context: &Context, path: &str) -> Result<()> {
 
 /// `None`: the under store has no such path. It is an error if no store is mounted there.
 async fn find(context: &Context, path: &str) -> Result<Option<Resolved>> {
+    compare_path(context, path).await?;
     let mut mounts = context.mounts.rows().into_iter();
     match context.namespace.resolve(path.as_bytes()).await {
         Err(error)
@@ -124,6 +130,22 @@ async fn find(context: &Context, path: &str) -> Result<Option<Resolved>> {
         }
         found => found.map(Some),
     }
+}
+
+/// Compares each name of a path with the under store. A lookup would trust the tree within the sync interval, and after a
+/// comparison has failed.
+async fn compare_path(context: &Context, path: &str) -> Result<()> {
+    let mut dir = Ino::ROOT;
+    for name in segments(path.as_bytes())? {
+        if context.through.directory(dir)?.mount.is_some() {
+            context.namespace.sync().compare_name(dir, &name).await?;
+        }
+        match context.namespace.meta().lookup(dir, &name)? {
+            Some(attr) if attr.kind == FileKind::Directory => dir = attr.ino,
+            _ => break,
+        }
+    }
+    Ok(())
 }
 
 /// The next entries of a directory; none at its end. Before the first ones, it is compared with the under store.
