@@ -98,6 +98,29 @@ impl Driver {
         .await
     }
 
+    /// Makes a volume writable that was staged read-only. When a Dataset gets `write`, its new PersistentVolume has the id of
+    /// the former one, and the kubelet does not stage it if pods follow each other closely.
+    pub async fn make_writable(&self, id: &VolumeId) -> Result<(), Error> {
+        let Some(staged) = self.store.get(id).filter(|it| !it.volume.writable) else {
+            return Ok(());
+        };
+        let wanted = Volume {
+            writable: true,
+            ..staged.volume
+        };
+        self.alone(id, Kubelet, "stage", async move |driver: Driver| {
+            let volume = driver.api.present(&wanted).await;
+            let Some(mut record) = driver.store.get(&volume.id).filter(|_| volume.writable) else {
+                return Ok(());
+            };
+            record.volume = volume;
+            let volumes = driver.host.volumes().await?;
+            let seen = driver.look(&record, &volumes).await?;
+            driver.carry_out(plan::replace(record, &seen)?).await
+        })
+        .await
+    }
+
     /// `NodePublishVolume`.
     pub async fn publish(
         &self,

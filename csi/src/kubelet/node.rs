@@ -86,6 +86,9 @@ impl Node for NodeService {
         let staging = path("staging target path", request.staging_target_path)?;
         // As with other volumes, readers change no permissions.
         let group = group.filter(|_| !flags.contains(&Flag::Ro));
+        if writable {
+            self.driver.make_writable(&id).await?;
+        }
         self.driver
             .publish(&id, staging, target, flags, pod, group)
             .await?;

@@ -11,7 +11,7 @@ mod stage;
 pub use orphan::orphan;
 pub use publish::{publish, unpublish};
 pub use repair::repair;
-pub use stage::{stage, unstage};
+pub use stage::{replace, stage, unstage};
 
 use crate::volume::{
     SubPath, Volume, VolumeId,

@@ -43,6 +43,25 @@ pub fn stage(
     Ok(all)
 }
 
+/// Mounts a volume anew, as its changed record says.
+pub fn replace(changed: Record, seen: &Seen) -> Result<Vec<Action>, Refusal> {
+    require_unpublished(&changed, &seen.table)?;
+    let actions = restage(&changed, seen);
+    Ok([vec![Action::Save(changed)], actions].concat())
+}
+
+fn require_unpublished(record: &Record, table: &MountTable) -> Result<(), Refusal> {
+    let mut targets = record.targets.keys();
+    match targets.find(|target| table.at(target).is_some()) {
+        Some(used) => Err(Refusal::Precondition(format!(
+            "volume {} is still published at {}",
+            record.id(),
+            used.display()
+        ))),
+        None => Ok(()),
+    }
+}
+
 /// Takes the volume off the node. What is not recorded, or not mounted, is done already.
 pub fn unstage(
     id: &VolumeId,
@@ -58,13 +77,7 @@ pub fn unstage(
                 staging.display()
             )));
         }
-        let mut targets = record.targets.keys();
-        if let Some(used) = targets.find(|target| table.at(target).is_some()) {
-            return Err(Refusal::Precondition(format!(
-                "volume {id} is still published at {}",
-                used.display()
-            )));
-        }
+        require_unpublished(record, table)?;
     }
     Ok(vec![
         // A FUSE host that has gone must not keep pods from ending; when it comes back with the

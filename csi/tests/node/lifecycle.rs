@@ -3,11 +3,14 @@
 use crate::{
     fake_host::Kind,
     namespace::privately,
-    world::{World, eventually},
+    world::{World, capability, eventually},
 };
 use forebay_csi::{
     kubelet::proto::{
-        csi::{ProbeRequest, identity_client::IdentityClient, volume_usage::Unit},
+        csi::{
+            ProbeRequest, identity_client::IdentityClient, volume_capability::access_mode::Mode,
+            volume_usage::Unit,
+        },
         registration::{InfoRequest, RegistrationStatus, registration_client::RegistrationClient},
     },
     volume::flag::{Flag, Flags},
@@ -72,6 +75,27 @@ fn many_pods_share_a_volume() {
         world.unpublish("v", "pods/1").await.unwrap();
         assert!(world.mount("pods/1").is_none() && world.shows("pods/2", "staging-v"));
         assert_eq!(world.host().calls(), ["attach:v"]);
+    });
+}
+
+#[test]
+fn a_staged_volume_becomes_writable_for_the_next_pod() {
+    let name = "lifecycle::a_staged_volume_becomes_writable_for_the_next_pod";
+    privately(name, async |world| {
+        let mut node = world.begin(Kind::Memory).await;
+        world.use_volume("v", "pods/reader").await;
+        let mut request = world.publish_request("v", "pods/writer", &[]);
+        request.readonly = false;
+        request.volume_capability = Some(capability(Mode::MultiNodeMultiWriter, &[]));
+        request.volume_context = [("writable".to_owned(), "true".to_owned())].into();
+        let refused = node.node_publish_volume(request.clone()).await;
+        assert_eq!(refused.unwrap_err().code(), Code::FailedPrecondition);
+        assert!(world.shows("pods/reader", "staging-v"));
+
+        world.unpublish("v", "pods/reader").await.unwrap();
+        node.node_publish_volume(request).await.unwrap();
+        assert!(world.host().volumes()[0].writable);
+        assert!(world.shows("pods/writer", "staging-v"));
     });
 }
 
