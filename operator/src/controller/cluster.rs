@@ -164,6 +164,7 @@ impl ClusterController {
         let mut observed = Observed {
             cluster: &cluster,
             users: self.users(&cluster),
+            claimants: self.claimants(&names),
             datasets: &seen.datasets,
             unreadable: self.informers.unreadable.of::<Dataset>(),
             seal: match &seal {
@@ -423,6 +424,13 @@ impl ClusterController {
             }
         });
         users.collect()
+    }
+
+    fn claimants(&self, names: &Names) -> BTreeSet<String> {
+        let volumes = self.informers.volumes_of(names).into_iter();
+        let provisioned = volumes.filter(|it| dataset::volume::provisioned_directory(it).is_some());
+        let claims = provisioned.filter_map(|it| dataset::volume::holder(&it));
+        claims.map(|claim| claim.namespace).collect()
     }
 
     /// `None`: a CacheCluster cannot be read.

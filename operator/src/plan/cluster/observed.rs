@@ -24,6 +24,8 @@ pub struct Observed<'a> {
     pub cluster: &'a CacheCluster,
     /// Datasets that refer to the cluster and may use it.
     pub users: Vec<ObjectRef>,
+    /// Namespaces with a claim of a StorageClass in the cluster.
+    pub claimants: BTreeSet<String>,
     /// All existing Datasets.
     pub datasets: &'a BTreeSet<Key>,
     /// Datasets that cannot be read: any of them may use the cluster.

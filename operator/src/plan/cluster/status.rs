@@ -18,8 +18,8 @@ use crate::plan::{
     view::{self, Worker},
 };
 use forebay_crds::{
-    CacheCluster, CacheClusterStatus, CacheClusterSummary, DrainStatus, MastersStatus, Medium,
-    TierStatus, UsedBy, WorkerGroupStatus,
+    CacheClusterStatus, CacheClusterSummary, DrainStatus, MastersStatus, Medium, TierStatus,
+    UsedBy, WorkerGroupStatus,
 };
 use forebay_types::{Level, Limits};
 use kube::ResourceExt;
@@ -371,7 +371,7 @@ fn degraded(
             None => Finding::no(
                 DEGRADED,
                 Reason::Healthy,
-                unlimited(observed.cluster).unwrap_or_default(),
+                unlimited(observed).unwrap_or_default(),
             ),
         },
         Some((reason, _)) => {
@@ -382,10 +382,14 @@ fn degraded(
 }
 
 /// A message if other namespaces may use a cluster without any limit.
-fn unlimited(cluster: &CacheCluster) -> Option<String> {
+fn unlimited(observed: &Observed<'_>) -> Option<String> {
+    let cluster = observed.cluster;
     let limits = access::limits(cluster);
-    let names = cluster.spec.access.iter().flat_map(|it| &it.namespaces);
+    let allowed = cluster.spec.access.iter().flat_map(|it| &it.namespaces);
+    let names: BTreeSet<&String> = allowed.chain(&observed.claimants).collect();
     let names: Vec<&str> = names
+        .into_iter()
+        .filter(|name| cluster.metadata.namespace.as_ref() != Some(name))
         .map(String::as_str)
         .filter(|name| limits.of(name) == Limits::default())
         .take(NAMED)

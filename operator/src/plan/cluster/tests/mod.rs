@@ -64,6 +64,7 @@ fn pod(name: &str, component: &str, status: &Value) -> ObservedPod {
 struct Case {
     cluster: CacheCluster,
     users: Vec<ObjectRef>,
+    claimants: std::collections::BTreeSet<String>,
     view: View,
     tasks: task::Tasks,
     now: Timestamp,
@@ -115,6 +116,7 @@ impl Default for Case {
         Case {
             cluster: cluster(),
             users: Vec::new(),
+            claimants: [].into(),
             view: View {
                 following: [1, 2, 3].into(),
                 quorum: Some(Quorum {
@@ -155,6 +157,7 @@ impl Case {
         plan(&Observed {
             cluster: &self.cluster,
             users: self.users.clone(),
+            claimants: self.claimants.clone(),
             datasets: &[Key::new("ns", "there")].into(),
             unreadable: self.unreadable.clone(),
             seal: Some("S"),
@@ -233,6 +236,12 @@ fn a_shared_cluster_names_the_namespaces_without_limits() {
     assert_eq!(says(json!(["a", "b"]), of("*")), "");
     assert!(says(json!(["a", "b"]), of("a")).contains("an entry for b to"));
     assert!(says(json!(["*"]), of("a")).contains("an entry for * to"));
+    let case = Case {
+        claimants: ["ns", "team"].map(str::to_owned).into(),
+        ..Case::default()
+    };
+    let message = &case.plan().findings[2].message;
+    assert!(message.contains("an entry for team to"), "{message}");
 }
 
 #[test]
