@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 pub struct Access {
     /// Names of the namespaces, such as `team-a`; `*` alone allows all namespaces. Removing a name
-    /// refuses new uses and does not interrupt existing ones. Defaults to none.
+    /// stops new uses and new pods, but no running ones. Defaults to none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256), inner(length(max = 63)))]
     #[x_kube(

@@ -81,8 +81,7 @@ spec:
                   namespaces:
                     description: >-
                       Names of the namespaces, such as `team-a`; `*` alone allows all namespaces.
-                      Removing a name refuses new uses and does not interrupt existing ones. Defaults to
-                      none.
+                      Removing a name stops new uses and new pods, but no running ones. Defaults to none.
                     items:
                       maxLength: 63
                       type: string
@@ -1292,8 +1291,7 @@ spec:
                   namespaces:
                     description: >-
                       Names of the namespaces, such as `team-a`; `*` alone allows all namespaces.
-                      Removing a name refuses new uses and does not interrupt existing ones. Defaults to
-                      none.
+                      Removing a name stops new uses and new pods, but no running ones. Defaults to none.
                     items:
                       maxLength: 63
                       type: string

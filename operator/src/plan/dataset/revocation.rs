@@ -16,18 +16,18 @@ pub(super) fn of_dataset(dataset: &Dataset, cluster: &CacheCluster) -> Option<St
     ))
 }
 
-/// Why the claim of a volume may not use a Dataset. A directory of a StorageClass stays with its claim.
+/// Why the claim of a volume may not use a Dataset.
 fn of_claim(dataset: &Dataset, volume: &PersistentVolume) -> Option<String> {
-    let (key, namespace) = (Key::of(dataset), volume::holder(volume)?.namespace);
-    let is_granted = namespace == key.namespace
-        || volume::provisioned_directory(volume).is_some()
-        || dataset
-            .spec
-            .access
-            .as_ref()
-            .is_some_and(|it| it.grants(&namespace));
+    let key = Key::of(dataset);
+    let namespace = volume::holder(volume)?.namespace;
+    let (field, access) = match volume::provisioned_directory(volume) {
+        Some(_) => ("provision", &dataset.spec.provision),
+        None => ("access", &dataset.spec.access),
+    };
+    let is_granted =
+        namespace == key.namespace || access.as_ref().is_some_and(|it| it.grants(&namespace));
     (!is_granted).then(|| format!(
-        "Dataset {key} does not allow PersistentVolumeClaims of namespace {namespace}: add the namespace to its spec.access.namespaces"
+        "Dataset {key} does not allow PersistentVolumeClaims of namespace {namespace}: add the namespace to its spec.{field}.namespaces"
     ))
 }
 

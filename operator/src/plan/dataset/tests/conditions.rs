@@ -288,6 +288,17 @@ fn volumes_are_closed_while_their_namespace_has_no_access() {
     case.user_volumes = vec![shared(&foreign)];
     assert_eq!(closed(&case), [false]);
 
+    let mut provisioned = foreign.clone();
+    let provisioner = ("pv.kubernetes.io/provisioned-by", "csi.forebay.io");
+    provisioned.metadata.annotations = Some(crate::plan::name::labels([provisioner]));
+    let csi = provisioned.spec.as_mut().unwrap().csi.as_mut().unwrap();
+    let attributes = csi.volume_attributes.as_mut().unwrap();
+    attributes.insert("subPath".to_owned(), "team/d".to_owned());
+    case.user_volumes = vec![shared(&provisioned)];
+    assert_eq!(closed(&case), [true], "access is not enough");
+    case.dataset.spec.provision = case.dataset.spec.access.clone();
+    assert!(closed(&case).is_empty());
+
     case.cluster = Some(cluster("other", &[]));
     assert_eq!(closed(&case), [true, true]);
 }
