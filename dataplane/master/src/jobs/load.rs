@@ -104,14 +104,7 @@ impl Work for Requested {
         });
         // The client may be gone.
         let _ = self.listener.send(last.map_err(Status::from)).await;
-        result?;
-        match job.progress().files_failed {
-            0 => Ok(()),
-            failed => Err(Error::new(
-                Code::Internal,
-                format!("{failed} files could not be loaded"),
-            )),
-        }
+        result
     }
 
     async fn cancel(&self, job: &Job) -> Result<()> {

@@ -405,11 +405,16 @@ impl Job {
         let eta = eta(&status.progress, status.since.elapsed());
         let error = status.error.as_ref();
         let error = error.filter(|_| status.state != State::Cancelled);
+        let loads = matches!(self.spec.kind, Kind::Load | Kind::Warmup);
+        let state = match status.state {
+            State::Done if loads && status.progress.files_failed > 0 => State::Failed,
+            state => state,
+        };
         v1::Job {
             id: self.id,
             kind: self.spec.kind.name().to_owned(),
             subject: self.spec.subject.clone(),
-            state: status.state.into(),
+            state: state.into(),
             started_ns: self.started_ns,
             progress: Some(status.progress.clone()),
             eta_s: eta.filter(|_| status.state == State::Running).unwrap_or(0),
