@@ -161,7 +161,9 @@ fn samples_and_headers_fetch_little() {
     let _local = world.local("1GiB", &[]);
     let mut trainer = Program::start(&world.mount_point());
     trainer.run("model = open('m.safetensors', 'rb'); model.read(16384)");
-    trainer.run("import mmap; f = open('tokens'); mmap.mmap(f.fileno(), 0, prot=1)[201 << 19:2001 << 20:100 << 20]");
+    trainer.run("import mmap; f = open('tokens'); tokens = mmap.mmap(f.fileno(), 0, prot=1)");
+    // Equal steps would be a stride, which is read ahead.
+    trainer.run("samples = [tokens[(201 << 19) + (n * (100 + n) << 20)] for n in range(20)]");
     assert_eq!(world.server.stats().bytes, (1 + 20) * MIB);
     trainer.run("model.seek(50 << 20); model.read(1)");
     eventually("the model is loaded", PATIENCE, || {

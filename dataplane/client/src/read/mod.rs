@@ -194,10 +194,17 @@ impl Inner {
         let FileReadAhead { planner, pages, .. } = files.entry(file);
         let wanted = planner.read_uncached(range);
         pages.retain(|page, _| planner.expects(&bytes_of(*page..page + 1, file.size())));
-        let runs = wanted.map_or_default(|wanted| {
-            self.start(file, &usage, pages, pages_of(wanted, file.size()))
-        });
-        let pending = pages_of(range.clone(), file.size())
+        let wanted = wanted.map_or_default(|wanted| pages_of(wanted, file.size()));
+        let mut runs = self.start(file, &usage, pages, wanted.clone());
+        // When the budget is used up, each read would otherwise free one page, and send a request for one.
+        let needed = pages_of(range.clone(), file.size());
+        let can_wait = |Run { pages, .. }: &mut Run| {
+            pages.start >= needed.end && pages.end < wanted.end && pages.end - pages.start < RUN
+        };
+        for page in runs.pop_if(can_wait).into_iter().flat_map(|run| run.pages) {
+            pages.remove(&page);
+        }
+        let pending = needed
             .map(|page| pages.get(&page).map(|(pending, _)| pending.clone()))
             .collect();
         (pending, runs)
