@@ -429,11 +429,12 @@ fn files_are_deleted_only_with_a_released_volume_that_says_so() {
             1,
         ),
     ] {
-        let plan = Case {
+        let mut case = Case {
             user_volumes,
             ..Case::default()
-        }
-        .plan();
+        };
+        case.dataset.spec.provision = serde_json::from_value(json!({"namespaces": ["*"]})).unwrap();
+        let plan = case.plan();
         assert!(plan.reclaim.iter().map(|(job, _)| &job.path).eq(paths));
         assert_eq!(plan.volume.len(), volumes);
     }
