@@ -74,6 +74,10 @@ define bench.everyday.run
 $(MEASURE) $(S3_PYTHON) -B -m everyday $(SELECTION)
 endef
 
+#: patterns        first reads of import, TPC-H, HDF5 and shards in a cold mount; ROWS
+bench.patterns.needs = $(FOR_PYTHON) tool-s3-clients
+bench.patterns.run = FOREBAY_BIN=$(MEASURED) $(S3_PYTHON) -B -m patterns --rows="$(ROWS)" $(OTHER_PROGRAM)
+
 #: sharing         warm reads beside a writer on another node, and SQLite; ROWS, SCALE
 bench.sharing.needs = $(FOR_PYTHON) tool-s3-clients
 bench.sharing.run = $(MEASURE) $(S3_PYTHON) -B -m sharing $(SELECTION)
