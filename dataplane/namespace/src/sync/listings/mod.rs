@@ -129,6 +129,10 @@ impl Listings {
         let listings = self.clone();
         self.attempts.join(dir, Join::Any, move |progress| {
             async move {
+                // Another attempt may have ended since the caller has looked.
+                if listings.context.dir_state(dir)?.synced_ns.is_some() {
+                    return Ok(true);
+                }
                 if let Some((tree, begun)) = listings.tree(dir).await? {
                     listings.list_tree(dir, tree, begun, &progress).await?;
                     return Ok(true);
