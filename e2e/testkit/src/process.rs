@@ -323,8 +323,16 @@ impl Running {
     }
 }
 
+/// Bytes of each log that a failed test prints.
+const LOG_TAIL: usize = 4 << 10;
+
 impl Drop for Running {
     fn drop(&mut self) {
+        if thread::panicking() {
+            let log = self.stderr();
+            let last = log.floor_char_boundary(log.len().saturating_sub(LOG_TAIL));
+            eprintln!("the log of process {} ends:\n{}", self.pid(), &log[last..]);
+        }
         self.kill();
     }
 }
