@@ -286,13 +286,17 @@ async fn catching_up_waits_for_the_changes_before_it_and_keeps_the_rest() {
 
 #[tokio::test]
 async fn catching_up_distrusts_everything_unless_the_stream_vouches_for_it() {
-    for case in ["silent stream", "broken stream"] {
+    for case in ["silent stream", "broken stream", "stream of another leader"] {
         let f = fixture().await;
         let lookup = async || f.namespace.lookup(Ino(ROOT), &name("a")).await.unwrap();
         assert!(lookup().await.value.is_none());
         let mut changes = f.namespace.invalidations();
         f.master.add_file(ROOT, "a", 5);
-        f.master.set_latest(7);
+        if case == "stream of another leader" {
+            f.master.disown_watches();
+        } else {
+            f.master.set_latest(7);
+        }
         if case == "broken stream" {
             f.master.cut_watches();
         }
@@ -300,6 +304,26 @@ async fn catching_up_distrusts_everything_unless_the_stream_vouches_for_it() {
         assert_eq!(changes.try_recv(), Ok(Invalidation::All), "{case}");
         assert!(lookup().await.value.is_some(), "{case}");
     }
+}
+
+#[tokio::test]
+async fn no_last_known_answer_follows_catching_up() {
+    let f = fixture().await;
+    let lookup = async || f.namespace.lookup(Ino(ROOT), &name("a")).await.unwrap();
+    f.master.add_file(ROOT, "a", 5);
+    lookup().await;
+    let new = f.master.add_file(ROOT, "a", 6);
+    f.master.set_latest(7);
+    f.master.set_unwatchable(true);
+    let reader = async {
+        f.namespace.catch_up().await.unwrap();
+        lookup().await.value.unwrap().ino
+    };
+    let master = async {
+        f.namespace.cut_off_changed(false).await;
+        f.master.set_unwatchable(false);
+    };
+    assert_eq!(tokio::join!(reader, master).0, Ino(new));
 }
 
 #[tokio::test]

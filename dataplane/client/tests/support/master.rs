@@ -48,6 +48,8 @@ struct State {
     small: bool,
     /// It answers no call.
     away: bool,
+    /// It opens no `Watch` stream.
+    is_unwatchable: bool,
     /// Its answer to `catch_up`.
     latest: v1::CatchUpResponse,
     /// The sessions up to this one have expired.
@@ -187,6 +189,17 @@ impl FakeMaster {
     /// Breaks every `Watch` stream.
     pub(crate) fn cut_watches(&self) {
         self.state().watchers.clear();
+    }
+
+    /// Breaks every `Watch` stream, and refuses new ones or not.
+    pub(crate) fn set_unwatchable(&self, is_unwatchable: bool) {
+        self.state().is_unwatchable = is_unwatchable;
+        self.cut_watches();
+    }
+
+    /// Claims that the stream of the caller is not its own.
+    pub(crate) fn disown_watches(&self) {
+        self.state().latest.is_unwatched = true;
     }
 
     /// Answers no call from now on, or does again.
@@ -474,7 +487,12 @@ impl Metadata for FakeMaster {
     async fn watch(&self, _: Request<v1::WatchRequest>) -> Answer<Self::WatchStream> {
         self.serves()?;
         let (told, changes) = mpsc::unbounded_channel();
-        self.count("watch").watchers.push(told);
+        let mut state = self.count("watch");
+        if state.is_unwatchable {
+            return Err(status(Code::Unavailable, "not now"));
+        }
+        told.send(Ok(v1::Invalidation::default())).unwrap();
+        state.watchers.push(told);
         Ok(Response::new(Box::pin(UnboundedReceiverStream::new(
             changes,
         ))))

@@ -108,8 +108,9 @@ impl Proposer {
             let is_move = LazyCell::new(|| effect.is_move(&self.machine.meta()));
             for dir in effect.directories(&outcome.invalidated.entries) {
                 awaited.extend(hub.give_notice(dir, author, || *is_move));
-                has_changed_names = true;
             }
+            // The outcome of a repeated operation shows no change, but a silent leader may have applied it.
+            has_changed_names |= effect != Effect::None;
         }
         hub.await_confirmations(awaited).await;
         if has_changed_names {

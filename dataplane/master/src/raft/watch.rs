@@ -252,6 +252,11 @@ impl Hub {
         state.latest
     }
 
+    /// Whether a session has a stream here.
+    pub(crate) fn is_watched_by(&self, session: SessionId) -> bool {
+        self.state.lock().of(session).next().is_some()
+    }
+
     /// The index of the last change that was published.
     pub(crate) fn latest(&self) -> u64 {
         self.state.lock().latest

@@ -264,8 +264,10 @@ impl Calls {
             if let Request::CatchUp(asked) = &what {
                 let session = SessionId(asked.session);
                 self.hub.confirm(session, &asked.confirmed, true);
+                let is_leader = self.source.of_leader().is_some();
                 let answer = v1::CatchUpResponse {
                     index: self.hub.catch_up(session),
+                    is_unwatched: is_leader && !self.hub.is_watched_by(session),
                     level: tree.meta().level().0,
                     applied: tree.meta().applied(),
                 };

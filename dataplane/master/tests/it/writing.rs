@@ -299,6 +299,14 @@ async fn a_stream_reaches_the_index_of_catching_up_and_flags_own_changes() {
     let mut message = stream.message().await.unwrap().unwrap();
     assert_eq!(message.level, Level::HIGHEST.0);
     assert_eq!(message.reported, catch_up().await);
+    for (session, is_unwatched) in [(&own, false), (&other, true)] {
+        let request = v1::CatchUpRequest {
+            session: session.id().0,
+            confirmed: Vec::new(),
+        };
+        let answer = cluster.calls().catch_up(request).await.unwrap();
+        assert_eq!(answer.is_unwatched, is_unwatched);
+    }
     own.apply(remove(w, "a")).await.unwrap();
     other.apply(remove(w, "b")).await.unwrap();
     let (index, mut entries) = (catch_up().await, Vec::new());

@@ -226,13 +226,16 @@ impl Namespace {
         };
         let asked = Instant::now();
         let answer = master.retrying("catch up", ask).await?;
-        // Until the stream is open again, the last known answers would serve.
-        let reopened = timeout(Watch::SILENCE, view.reachability.changed(true)).await;
-        if reopened.is_err() {
+        if answer.is_unwatched {
+            view.distrust_stream();
+        } else {
+            view.reach(answer.index).await;
+        }
+        // While the stream is broken, the masters may come to count as unreachable, and the last known answers would serve.
+        if !view.progress.resumes_within(Watch::SILENCE).await {
             let text = format!("catch up at {}: cannot watch changes", master.address());
             return Err(Error::new(Code::Unavailable, text));
         }
-        view.reach(answer.index).await;
         view.notices.caught_up(asked);
         Ok(())
     }

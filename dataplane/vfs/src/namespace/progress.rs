@@ -51,12 +51,19 @@ impl Progress {
     /// Gives a broken stream the time that it needs to reach masters which answer.
     pub(super) async fn resumed(&self) {
         const RECONNECTION: Duration = Duration::from_secs(3);
+        self.resumes_within(RECONNECTION).await;
+    }
+
+    /// Returns whether the stream is open by then.
+    pub(super) async fn resumes_within(&self, time: Duration) -> bool {
+        if !self.is_broken() {
+            return true;
+        }
         self.awaited.notify_one();
-        let _ = timeout(
-            RECONNECTION,
-            self.reported.subscribe().wait_for(Option::is_some),
-        )
-        .await;
+        let mut reported = self.reported.subscribe();
+        timeout(time, reported.wait_for(Option::is_some))
+            .await
+            .is_ok()
     }
 
     /// Pauses before an attempt to open the stream, unless somebody waits for it.

@@ -168,10 +168,15 @@ impl View {
     /// Returns when no answer is left, here or at the receivers, that a change up to `index` has made wrong.
     pub(super) async fn reach(&self, index: u64) {
         if !self.progress.reaches(index).await {
-            self.reachability.suspect();
-            self.notices.missed();
-            self.distrust_all();
+            self.distrust_stream();
         }
+    }
+
+    /// The stream may come from a master that no longer leads.
+    pub(super) fn distrust_stream(&self) {
+        self.reachability.suspect();
+        self.notices.missed();
+        self.distrust_all();
     }
 
     /// Makes the cache and all receivers ask again for everything.
