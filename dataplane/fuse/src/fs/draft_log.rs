@@ -387,6 +387,7 @@ fn encode(node: Ino, noted: Noted) -> DraftRow {
         unchanged: !snapshot.is_changed,
         claimed: snapshot.is_claimed,
         superseded: snapshot.is_superseded,
+        author: snapshot.author,
         ..record.into()
     }
 }
@@ -417,6 +418,7 @@ fn decode(row: &DraftRow, content: Option<Arc<File>>, earlier: Option<Arc<File>>
         dirty,
         is_claimed: row.claimed,
         is_superseded: row.superseded,
+        author: row.author,
     };
     Some(Noted { snapshot, counts })
 }

@@ -315,6 +315,7 @@ async fn a_truncation_takes_effect_while_the_file_is_copied_for_its_upload() {
         is_changed: true,
         is_claimed: false,
         is_superseded: false,
+        author: None,
     };
     let (volume, id) = (f.fs.volume(), DraftId(1));
     let writer = volume.resume(id, snapshot, 1).unwrap().remove(0);

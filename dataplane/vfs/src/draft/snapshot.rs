@@ -22,6 +22,8 @@ pub struct Snapshot {
     pub is_claimed: bool,
     /// Another writer has taken its name.
     pub is_superseded: bool,
+    /// The user who has last opened it for writing.
+    pub author: Option<u32>,
 }
 
 /// The dirty copy in a [`Snapshot`]: the present content, or an earlier one.
@@ -43,6 +45,7 @@ impl Snapshot {
             is_changed: false,
             is_claimed: false,
             is_superseded: false,
+            author: None,
         }
     }
 }
@@ -93,7 +96,9 @@ impl Draft {
                 since_ns: dirty.since_ns,
             });
         }
-        Ok(Draft::new(context, id, state))
+        let draft = Draft::new(context, id, state);
+        *draft.author.lock() = snapshot.author;
+        Ok(draft)
     }
 
     pub(crate) fn snapshot(&self) -> Snapshot {
@@ -110,6 +115,7 @@ impl Draft {
             is_changed: state.progress.is_changed(),
             is_claimed: state.is_claimed,
             is_superseded: state.progress.tie == Tie::Superseded,
+            author: *self.author.lock(),
         }
     }
 }

@@ -51,6 +51,7 @@ impl Volume {
                 is_changed: true,
                 is_claimed: false,
                 is_superseded: false,
+                author: None,
             };
             let draft = Draft::resume(&self.context, next_id(), snapshot);
             let draft = draft.map_err(|error| Error::new(Code::Internal, error.to_string()))?;
