@@ -100,7 +100,9 @@ impl Outbox {
                 Some((mount, key, revision, has_failed)) = running.next() => {
                     let lane = lanes.entry(mount).or_default();
                     lane.end(key, revision, has_failed);
-                    has_news |= lane.due.is_empty();
+                    // Rows that start together share their commits, and leave the journal to programs.
+                    let is_awaited = !self.state.lock().urgent.is_empty();
+                    has_news |= lane.due.is_empty() && (is_awaited || lane.running.is_empty());
                     self.settled.notify_waiters();
                 }
                 () = self.woken.notified() => has_news = true,
