@@ -26,7 +26,7 @@ use forebay_proto::{
     v1::{self, answer::What as Response, call::What as Request},
 };
 use forebay_service::audit::Entry;
-use forebay_types::{Code, Ino, Op, SessionId};
+use forebay_types::{Attr, Code, Ino, Name, Op, SessionId};
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use std::{
     pin::Pin,
@@ -171,7 +171,10 @@ impl Calls {
                         .unwrap_or_default();
                     let extras = Extras {
                         dir: directory_of(&op).filter(|_| with_directory),
-                        has_file: matches!(op, Op::Publish { .. }),
+                        published: match &op {
+                            Op::Publish { name, .. } => Some(name.clone()),
+                            _ => None,
+                        },
                     };
                     if let Some(through) = self.source.through(&op, origin) {
                         let (source, hub) = (self.source.clone(), self.hub.clone());
@@ -412,14 +415,21 @@ fn directory_of(op: &Op) -> Option<Ino> {
 }
 
 /// What a client would ask for after an operation: the attributes of its directory, and the reference of its file.
-#[derive(Clone, Copy)]
 struct Extras {
     dir: Option<Ino>,
-    has_file: bool,
+    published: Option<Name>,
 }
 
 /// The answer to an operation, with the extras if they can be read at once.
-fn outcome(reply: Reply, Extras { dir, has_file }: Extras, source: &Source) -> Result<Response> {
+/// What a name leads to, if a client may cache that.
+fn leased(namespace: &Namespace, dir: Ino, name: &Name) -> Option<(Attr, Duration)> {
+    let found = namespace.meta().lookup(dir, name).ok()??;
+    let is_strict = namespace.is_strict(dir, name.as_bytes(), Some(&found));
+    let (attr, lease) = namespace.attr_now(found.ino).ok()??;
+    (!is_strict.ok()? && attr == found).then_some((attr, lease))
+}
+
+fn outcome(reply: Reply, Extras { dir, published }: Extras, source: &Source) -> Result<Response> {
     let attr: Option<v1::Attr> = match reply {
         Reply::Attr(attr) => Some(attr.into()),
         Reply::Done => None,
@@ -438,8 +448,12 @@ fn outcome(reply: Reply, Extras { dir, has_file }: Extras, source: &Source) -> R
             directory,
             index,
             rekeyed: 0,
+            named: published
+                .as_ref()
+                .and_then(|name| leased(namespace, dir, name))
+                .map(attributes),
             file: attr
-                .filter(|_| has_file)
+                .filter(|_| published.is_some())
                 .and_then(|attr| namespace.file(Ino(attr.ino), false).ok())
                 .map(Into::into),
         })));

@@ -29,8 +29,10 @@ use std::{
 
 mod misses;
 
-/// Changing directories of which absent names (up to 300 KB each) and the journal index are remembered.
+/// Changing directories of which absent names are remembered, up to 300 KB each.
 const CHANGING: usize = 16;
+/// Answers to operations that outlast the master's report of them.
+const REFLECTED: usize = 64;
 /// Most names of a listing that are kept when one is removed.
 const MAX_UNFOLDED: usize = 4_096;
 
@@ -60,8 +62,8 @@ impl Trust {
 /// Orders insertions and invalidations.
 struct Order {
     changes: ChangeLog,
-    /// The directories that this client has changed last, each with a journal index that its attributes reflect.
-    reflected: VecDeque<(Ino, u64)>,
+    /// What this client has changed last, each with a journal index that the cached answer reflects.
+    reflected: VecDeque<(MetadataChange, u64)>,
     epoch: u64,
     /// Whether the master reports changes: no lease is granted while it does not.
     watched: bool,
@@ -390,18 +392,41 @@ impl MetaCache {
         })
     }
 
-    /// Keeps the attributes of a directory that came with the answer to an operation, and that reflect the journal up to
-    /// `index`. They stay when the master reports that operation. [`MetaCache::invalidate_up_to`] must precede this.
-    pub(super) fn put_directory(&self, mark: u64, attr: Attr, index: u64, until: Instant) {
+    /// Keeps attributes that came with the answer to an operation, and the `entry` that leads to them. They reflect the journal
+    /// up to `index`, and stay when the master reports that operation. [`MetaCache::invalidate_up_to`] must precede this.
+    pub(super) fn put_applied(
+        &self,
+        (mark, index): (u64, u64),
+        entry: Option<(Ino, Name)>,
+        attr: Attr,
+        until: Instant,
+    ) {
         let mut order = self.order.lock();
-        let affects = |change: &MetadataChange| *change == MetadataChange::Inode(attr.ino);
-        if order.watched && !order.changes.any_since(mark, index, affects) {
-            let epoch = order.epoch;
-            self.attrs.insert(attr.ino, Lease { until, epoch }.on(attr));
-            order.reflected.retain(|(dir, _)| *dir != attr.ino);
-            order.reflected.push_front((attr.ino, index));
-            order.reflected.truncate(CHANGING);
+        let mut subjects = vec![MetadataChange::Inode(attr.ino)];
+        subjects.extend(
+            entry
+                .clone()
+                .map(|(dir, name)| MetadataChange::Entry(dir, name)),
+        );
+        if !order.watched
+            || order
+                .changes
+                .any_since(mark, index, |it| subjects.contains(it))
+        {
+            return;
         }
+        let epoch = order.epoch;
+        let lease = Lease { until, epoch };
+        self.attrs.insert(attr.ino, lease.on(attr));
+        if let Some(entry) = entry {
+            self.entries.insert(entry, lease.on(Some(attr.ino)));
+        }
+        order.reflected.retain(|(it, _)| !subjects.contains(it));
+        for subject in subjects {
+            order.reflected.push_front((subject, index));
+        }
+        order.reflected.truncate(REFLECTED);
+        self.lend(&mut order);
     }
 
     /// Keeps a listing. If it equals the one that was kept before, that one stays, so that callers which compare
@@ -487,14 +512,17 @@ impl MetaCache {
         let mut order = self.order.lock();
 
         for change in changes {
+            let mut reflected = order.reflected.iter();
+            let is_reflected = reflected.any(|(it, up_to)| index <= *up_to && it == change);
             match change {
                 MetadataChange::Entry(parent, name) => {
-                    self.entries.remove(&EntryKey(*parent, name));
+                    if !is_reflected {
+                        self.entries.remove(&EntryKey(*parent, name));
+                    }
                     self.change_name(*parent, name);
                 }
                 MetadataChange::Inode(ino) => {
-                    let mut reflected = order.reflected.iter();
-                    if !reflected.any(|(dir, up_to)| dir == ino && index <= *up_to) {
+                    if !is_reflected {
                         self.attrs.remove(ino);
                     }
                     self.files.remove(ino);

@@ -148,7 +148,12 @@ impl Namespace {
     ) -> Result<Option<Attr>> {
         let none = || Error::new(Code::Unsupported, "operations need a session");
         let session = self.session.as_ref().ok_or_else(none)?;
-        let (changes, is_publish) = (MetadataChange::by(&op), matches!(op, Op::Publish { .. }));
+        let changes = MetadataChange::by(&op);
+        let published = match &op {
+            Op::Publish { parent, name, .. } => Some((*parent, name.clone())),
+            _ => None,
+        };
+        let is_publish = published.is_some();
         let is_rename = matches!(op, Op::Rename { .. });
         let cache = &self.view.cache;
         let (mark, asked) = (cache.mark(), Instant::now());
@@ -158,15 +163,22 @@ impl Namespace {
         let applied = session.apply_with_directory(op, author, permit).await;
         if let Ok(v1::Applied {
             directory: Some(directory),
+            named,
             index,
             ..
         }) = applied
-            && let Some(attr) = directory.attr
-            && directory.lease_ms > 0
         {
             cache.invalidate_up_to(&changes, index);
-            let until = asked + Duration::from_millis(directory.lease_ms);
-            cache.put_directory(mark, attr.into(), index, until);
+            for (entry, answer) in [(None, Some(directory)), (published, named)] {
+                if let Some(v1::GetAttrResponse {
+                    attr: Some(attr),
+                    lease_ms: ms @ 1..,
+                }) = answer
+                {
+                    let until = asked + Duration::from_millis(ms);
+                    cache.put_applied((mark, index), entry, attr.into(), until);
+                }
+            }
         } else {
             // Also after an error, because it may have taken effect.
             cache.invalidate(&changes);

@@ -4,7 +4,9 @@ use super::{holder::Asking, new_directories::probe, shared::Volume, whole::Whole
 use crate::draft::{Changing, Claim, Draft, DraftId, Place, Role, now_ns};
 use forebay_client::{DraftRecord, Error, Result, call::after_renames};
 use forebay_proto::v1::Seen;
-use forebay_types::{Access, Attr, Code, FileKind, FileRef, Ino, Name, Special, Xattrs};
+use forebay_types::{
+    Access, Attr, Code, FileKind, FileRef, Ino, Name, ScratchContent, Special, Xattrs,
+};
 use futures::future::{OptionFuture, maybe_done};
 use std::{fs::File, pin::pin};
 
@@ -228,7 +230,9 @@ impl Volume {
             namespace.resolve_inode(ino)
         );
         let (file, found) = found.map_err(|error| vfs.vanished(ino, error))?;
-        if !namespace.is_current(&file).await? {
+        // No store has a say in what a worker holds.
+        let is_held = ScratchContent::may_be_held(&file.fingerprint, file.mount);
+        if !is_held && !namespace.is_current(&file).await? {
             return Err(vfs.stale(file.id.ino));
         }
         let place = found.name.map(|name| (found.parent, name));

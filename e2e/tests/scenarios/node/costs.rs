@@ -84,6 +84,22 @@ fn costs(node: &Node, work: impl FnOnce()) -> Costs {
 }
 
 #[test]
+fn a_file_that_was_just_closed_is_opened_again_without_lookups() {
+    let (node, at) = start();
+    let mut program = Program::start(&at);
+    program.run("os.listdir(); write('log', b'x')");
+    let comparisons = node.calls("IsCurrent");
+    let costs = costs(&node, || {
+        program.run(&format!(
+            "for _ in range({FILES}): open('log', 'ab').write(b'x')"
+        ));
+    });
+    // Each upload makes the next open ask again.
+    assert!(costs.lookups <= FILES / 4, "{costs:?}");
+    assert!(node.calls("IsCurrent") - comparisons <= FILES / 4);
+}
+
+#[test]
 fn a_new_file_takes_two_calls_of_the_leader_and_one_request() {
     let (node, at) = start();
     let mut program = Program::start(&at);

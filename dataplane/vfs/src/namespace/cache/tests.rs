@@ -33,7 +33,7 @@ fn a_directory_that_came_with_an_answer_gives_way_to_later_changes_only() {
                 cache.invalidate_up_to(&dir, other);
             }
             cache.invalidate_up_to(&dir, 7);
-            cache.put_directory(mark, attr_of(1), 7, now + LEASE);
+            cache.put_applied((mark, 7), None, attr_of(1), now + LEASE);
             if !is_before {
                 cache.invalidate_up_to(&dir, other);
             }
@@ -46,8 +46,35 @@ fn a_directory_that_came_with_an_answer_gives_way_to_later_changes_only() {
     let mark = cache.mark();
     cache.unwatched();
     cache.watched();
-    cache.put_directory(mark, attr_of(1), 7, now + LEASE);
+    cache.put_applied((mark, 7), None, attr_of(1), now + LEASE);
     assert!(cache.attr(Ino(1), Trust::Leased(now)).is_none());
+}
+
+#[test]
+fn a_published_name_gives_way_to_later_changes_only() {
+    let now = Instant::now();
+    for change in [
+        MetadataChange::Entry(Ino(1), name("a")),
+        MetadataChange::Inode(Ino(2)),
+    ] {
+        for (other, stays) in [(7, true), (8, false)] {
+            for is_before in [true, false] {
+                let cache = cache();
+                let mark = cache.mark();
+                let report = || cache.invalidate_up_to(std::slice::from_ref(&change), other);
+                is_before.then(report);
+                cache.put_applied(
+                    (mark, 7),
+                    Some((Ino(1), name("a"))),
+                    attr_of(2),
+                    now + LEASE,
+                );
+                (!is_before).then(report);
+                let kept = cache.lookup(Ino(1), &name("a"), Trust::Leased(now));
+                assert_eq!(kept.is_some(), stays, "{change:?}, {other}, {is_before}");
+            }
+        }
+    }
 }
 
 #[test]
