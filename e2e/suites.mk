@@ -107,7 +107,7 @@ fixtures: test-build release-$(RELEASE)
 # Readers of two clusters on two nodes, while processes are killed, stores fail and disks fill: make soak SECONDS=120. Needs root.
 SECONDS ?= 3600
 soak: soak-changes
-	@scripts/install-deps soak
+	@scripts/install-deps
 	$(TEST_CARGO) build $(TEST_PROFILE) --workspace --bin forebay-soak
 	$(TEST_BIN)/forebay-soak --seconds $(SECONDS)
 

@@ -32,6 +32,8 @@ pub struct Counters {
     pub evicted_pages: u64,
     /// Pages dropped because of a wrong checksum.
     pub corrupt_pages: u64,
+    /// When the last one was, in seconds since the Unix epoch.
+    pub corrupt_at_s: u64,
     /// Files moved to a faster tier.
     pub promoted_files: u64,
     /// Files moved to a slower tier.
@@ -42,6 +44,7 @@ pub struct Counters {
 pub(crate) struct AtomicCounters {
     pub(crate) evicted_pages: AtomicU64,
     pub(crate) corrupt_pages: AtomicU64,
+    pub(crate) corrupt_at_s: AtomicU64,
     pub(crate) promoted_files: AtomicU64,
     pub(crate) demoted_files: AtomicU64,
 }
@@ -51,6 +54,7 @@ impl AtomicCounters {
         Counters {
             evicted_pages: self.evicted_pages.load(Relaxed),
             corrupt_pages: self.corrupt_pages.load(Relaxed),
+            corrupt_at_s: self.corrupt_at_s.load(Relaxed),
             promoted_files: self.promoted_files.load(Relaxed),
             demoted_files: self.demoted_files.load(Relaxed),
         }

@@ -11,6 +11,14 @@ pub use problem::{Object, Problem, Reason};
 
 use forebay_proto::v1::ReportResponse;
 
+/// An upload or a backup is late after so many seconds.
+const LATE_S: i64 = 30 * 60;
+
+/// Seconds from a time to the report.
+fn age_s(report: &ReportResponse, at_s: i64) -> i64 {
+    (report.now_ns / 1_000_000_000).saturating_sub(at_s)
+}
+
 /// The problems of a cluster, the most serious first.
 pub fn problems(report: &ReportResponse) -> Vec<Problem> {
     let mut problems = machines::problems(report);

@@ -1,6 +1,6 @@
 //! The problems of masters, workers and their disks.
 
-use crate::{Object, Problem, Reason};
+use crate::{LATE_S, Object, Problem, Reason, age_s};
 use forebay_proto::v1::{ReportResponse, report_response::WorkerReport};
 
 pub(crate) fn problems(report: &ReportResponse) -> Vec<Problem> {
@@ -42,6 +42,25 @@ pub(crate) fn problems(report: &ReportResponse) -> Vec<Problem> {
         ));
     }
     problems.extend(live().flat_map(of_tiers));
+    for worker in live() {
+        let at_s = worker.counters.unwrap_or_default().corrupt_at_s;
+        if at_s != 0 && age_s(report, at_s.cast_signed()) < 60 * 60 {
+            problems.push(Problem::new(
+                Reason::CorruptPages,
+                Object::Worker(worker.name.clone()),
+                "within the last hour, it has dropped cached data with a wrong checksum",
+                "check its disks and its memory",
+            ));
+        }
+    }
+    if report.backup_due_s != 0 && age_s(report, report.backup_due_s) > LATE_S {
+        problems.push(Problem::new(
+            Reason::BackupLate,
+            Object::Cluster,
+            "a scheduled backup of the metadata is more than half an hour late",
+            "see the condition Degraded of the CacheCluster, and check that the operator runs",
+        ));
+    }
     if !report.disk_warning.is_empty() {
         problems.push(Problem::new(
             Reason::MasterDiskFilling,

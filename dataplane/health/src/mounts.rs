@@ -1,6 +1,6 @@
 //! The problems of mounts and of the claims in them.
 
-use crate::{Object, Problem, Reason};
+use crate::{LATE_S, Object, Problem, Reason, age_s};
 use forebay_proto::v1::{
     FreezeStatus, HangingCall, Mount, MountUsage, ReportResponse, event_status::State,
 };
@@ -26,6 +26,7 @@ pub(crate) fn problems(report: &ReportResponse) -> Vec<Problem> {
             store(mount, usage),
             limits(tenant_of(mount.path.as_bytes()), usage),
             conflicts(usage),
+            late_uploads(report, usage),
         ];
         for fault in own.into_iter().chain(work(usage)).flatten() {
             add(&object, fault);
@@ -156,6 +157,20 @@ fn work(usage: &MountUsage) -> [Option<Fault>; 6] {
             ))
         }),
     ]
+}
+
+fn late_uploads(report: &ReportResponse, usage: &MountUsage) -> Option<Fault> {
+    let dirty = usage.dirty.as_ref()?;
+    (age_s(report, dirty.since().as_second()) > LATE_S).then(|| {
+        (
+            Reason::UploadsLate,
+            format!(
+                "files have been only on workers since {}, for more than half an hour",
+                dirty.since()
+            ),
+            "keep the nodes of the workers, and check the store and the network",
+        )
+    })
 }
 
 fn limits(tenant: &str, usage: &MountUsage) -> Option<Fault> {

@@ -20,6 +20,7 @@ pub enum Reason {
     FreezeBroken,
     CallsHanging,
     UploadsFailing,
+    UploadsLate,
     FilesLost,
     RenameFailing,
     LimitReached,
@@ -27,6 +28,8 @@ pub enum Reason {
     EventsFailing,
     EventsMissed,
     ConflictCopies,
+    BackupLate,
+    CorruptPages,
     FilesLimited,
 }
 

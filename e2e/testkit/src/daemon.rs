@@ -116,12 +116,9 @@ impl Daemon {
         self.run(command)
     }
 
-    /// The same with a clock that is off by `offset`, such as `+1h`. Needs libfaketime.
+    /// Starts it [with another clock](Forebay::with_clock).
     pub fn start_with_clock(&mut self, offset: &str) -> anyhow::Result<()> {
-        let command = Forebay::new(&self.role)?;
-        let command = command.env("LD_PRELOAD", &faketime()?);
-        let command = command.env("FAKETIME", offset);
-        self.run(command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1"))
+        self.run(Forebay::new(&self.role)?.with_clock(offset)?)
     }
 
     fn run(&mut self, command: Forebay) -> anyhow::Result<()> {
@@ -169,15 +166,6 @@ impl Daemon {
             let _ = log.and_then(|mut log| log.write_all(running.stderr().as_bytes()));
         }
     }
-}
-
-/// The library that sets the clock of a process off.
-fn faketime() -> anyhow::Result<String> {
-    let dirs = fs::read_dir("/usr/lib")?.flatten();
-    let mut libraries = dirs.map(|dir| dir.path().join("faketime/libfaketime.so.1"));
-    let found = libraries.find(|library| library.exists());
-    let found = found.context("libfaketime is not installed")?;
-    Ok(found.display().to_string())
 }
 
 impl Drop for Daemon {

@@ -121,6 +121,18 @@ impl Forebay {
         self
     }
 
+    /// Sets its clock off by `offset`, such as `+1h`. Needs libfaketime.
+    pub fn with_clock(self, offset: &str) -> anyhow::Result<Forebay> {
+        let dirs = std::fs::read_dir("/usr/lib")?.flatten();
+        let mut libraries = dirs.map(|dir| dir.path().join("faketime/libfaketime.so.1"));
+        let found = libraries.find(|library| library.exists());
+        let found = found.context("libfaketime is not installed")?;
+        Ok(self
+            .env("LD_PRELOAD", &found.display().to_string())
+            .env("FAKETIME", offset)
+            .env("FAKETIME_DONT_FAKE_MONOTONIC", "1"))
+    }
+
     /// `--option KEY=VALUE` and the environment for the S3 server at `endpoint`.
     #[must_use]
     pub fn s3(self, endpoint: &str, credentials: Option<&crate::s3::Credentials>) -> Forebay {

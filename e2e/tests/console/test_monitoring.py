@@ -24,15 +24,15 @@ def problem(reason):
 # The course of a metric that must fire each alert, minute by minute.
 FAULTS = {
     "ForebayUploadsFailing": problem("UploadsFailing"),
-    "ForebayDirtyFilesTooOld": ("forebay_worker_dirty_age_seconds", "600+60x30"),
+    "ForebayDirtyFilesTooOld": problem("UploadsLate"),
     "ForebayNoLeader": ("forebay_master_raft_is_leader", "1 stale"),
     "ForebayWorkerMissing": ("forebay_master_workers_live", "1+0x30"),
     "ForebayTierFaulty": problem("TierFailed"),
     "ForebayStoreUnreachable": problem("AccessDenied"),
     "ForebayEventsLate": problem("EventsFailing"),
     "ForebayProblem": problem("CallsHanging"),
-    "ForebayCorruptPages": ("forebay_worker_corrupt_pages_total", "0 1+0x30"),
-    "ForebayBackupLate": ("forebay_operator_backup_due", "1+0x30"),
+    "ForebayCorruptPages": problem("CorruptPages"),
+    "ForebayBackupLate": problem("BackupLate"),
 }
 
 
@@ -108,10 +108,6 @@ def test_an_alert_fires_on_its_fault_alone(query, tmp_path, alert):
     courses = {faulty: course}
     series = [{"series": faulty, "values": course}] if faulty.startswith(PROBLEMS) else []
     for name in names - {PROBLEMS}:
-        # No operator runs here. The scenario "backups" reads its metric.
-        if name.startswith("forebay_operator_"):
-            series.append({"series": name, "values": courses.get(name, "0+0x30")})
-            continue
         assert query(name), f"{name} is not exported"
         for found in query(name):
             labels = ",".join(

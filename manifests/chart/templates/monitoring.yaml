@@ -224,7 +224,7 @@ spec:
         description: Do not remove their nodes. See status.dirty of the Datasets.
         runbook: docs/operate/troubleshooting.md#forebaydirtyfilestooold
         summary: Files have existed only on workers for more than 30 minutes.
-      expr: forebay_worker_dirty_age_seconds > 1800
+      expr: forebay_master_problems{reason="UploadsLate"}
       labels:
         severity: critical
     - alert: ForebayNoLeader
@@ -277,8 +277,7 @@ spec:
           and check its queue or webhook.
         runbook: docs/operate/troubleshooting.md#forebayeventslate
         summary: The events of a store do not arrive, or pile up.
-      expr: forebay_master_problems{reason=~"EventsFailing|EventsMissed"} or forebay_master_events_backlog
-        > 1000
+      expr: forebay_master_problems{reason=~"EventsFailing|EventsMissed"}
       for: 15m
       labels:
         severity: warning
@@ -288,7 +287,7 @@ spec:
           and the remedy; see kubectl forebay ui.
         runbook: docs/operate/troubleshooting.md#forebayproblem
         summary: A CacheCluster has a problem that has no alert of its own.
-      expr: forebay_master_problems{reason!~"UploadsFailing|WorkersDown|TierFailed|StoreUnreachable|StoreNotFound|AccessDenied|EventsFailing|EventsMissed|FilesLimited"}
+      expr: forebay_master_problems{reason!~"UploadsFailing|UploadsLate|CorruptPages|BackupLate|WorkersDown|TierFailed|StoreUnreachable|StoreNotFound|AccessDenied|EventsFailing|EventsMissed|FilesLimited"}
       for: 10m
       labels:
         severity: warning
@@ -298,7 +297,7 @@ spec:
           the memory of the node.
         runbook: docs/operate/troubleshooting.md#forebaycorruptpages
         summary: A worker has found cached data with a wrong checksum.
-      expr: increase(forebay_worker_corrupt_pages_total[1h]) > 0
+      expr: forebay_master_problems{reason="CorruptPages"}
       labels:
         severity: warning
     - alert: ForebayBackupLate
@@ -307,8 +306,7 @@ spec:
           status.masters.lastBackup the last success.
         runbook: docs/operate/troubleshooting.md#forebaybackuplate
         summary: A scheduled backup of the metadata is half an hour late.
-      expr: max by (cache_cluster) (forebay_operator_backup_due) == 1
-      for: 30m
+      expr: forebay_master_problems{reason="BackupLate"}
       labels:
         severity: warning
 {{- end }}

@@ -16,7 +16,7 @@ spec:
         description: The condition Degraded of the Dataset has the error; see kubectl get datasets -A.
         runbook: docs/operate/troubleshooting.md#forebayuploadsfailing
     - alert: ForebayDirtyFilesTooOld
-      expr: forebay_worker_dirty_age_seconds > 1800
+      expr: forebay_master_problems{reason="UploadsLate"}
       labels: {severity: critical}
       annotations:
         summary: Files have existed only on workers for more than 30 minutes.
@@ -55,7 +55,7 @@ spec:
         description: Only cached files can be read. The condition Degraded of the Dataset has the cause and the remedy.
         runbook: docs/operate/troubleshooting.md#forebaystoreunreachable
     - alert: ForebayEventsLate
-      expr: forebay_master_problems{reason=~"EventsFailing|EventsMissed"} or forebay_master_events_backlog > 1000
+      expr: forebay_master_problems{reason=~"EventsFailing|EventsMissed"}
       for: 15m
       labels: {severity: warning}
       annotations:
@@ -63,7 +63,7 @@ spec:
         description: Changes show only after a listing. See status.events of the Dataset, and check its queue or webhook.
         runbook: docs/operate/troubleshooting.md#forebayeventslate
     - alert: ForebayProblem
-      expr: forebay_master_problems{reason!~"UploadsFailing|WorkersDown|TierFailed|StoreUnreachable|StoreNotFound|AccessDenied|EventsFailing|EventsMissed|FilesLimited"}
+      expr: forebay_master_problems{reason!~"UploadsFailing|UploadsLate|CorruptPages|BackupLate|WorkersDown|TierFailed|StoreUnreachable|StoreNotFound|AccessDenied|EventsFailing|EventsMissed|FilesLimited"}
       for: 10m
       labels: {severity: warning}
       annotations:
@@ -71,15 +71,14 @@ spec:
         description: The labels reason and object name it. The console has the cause and the remedy; see kubectl forebay ui.
         runbook: docs/operate/troubleshooting.md#forebayproblem
     - alert: ForebayCorruptPages
-      expr: increase(forebay_worker_corrupt_pages_total[1h]) > 0
+      expr: forebay_master_problems{reason="CorruptPages"}
       labels: {severity: warning}
       annotations:
         summary: A worker has found cached data with a wrong checksum.
         description: The data was dropped and is fetched again. Check the disk and the memory of the node.
         runbook: docs/operate/troubleshooting.md#forebaycorruptpages
     - alert: ForebayBackupLate
-      expr: max by (cache_cluster) (forebay_operator_backup_due) == 1
-      for: 30m
+      expr: forebay_master_problems{reason="BackupLate"}
       labels: {severity: warning}
       annotations:
         summary: A scheduled backup of the metadata is half an hour late.

@@ -319,8 +319,10 @@ impl ClusterController {
                 .remove_finalizer(cluster, "foregroundDeletion")
                 .await?;
         }
+        let is_due = plan.backup_due.is_some_and(|at| at <= clock::now());
         self.metrics
-            .backup_due(Key::of(cluster).to_string(), plan.is_backup_due);
+            .backup_due(Key::of(cluster).to_string(), is_due);
+        *masters.backup_due_s.lock() = Some(plan.backup_due.map_or(0, |at| at.as_second()));
         if let Some(task) = &plan.task {
             self.monitor.start(masters, task.clone());
         }

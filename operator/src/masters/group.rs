@@ -42,6 +42,8 @@ pub(crate) struct MasterGroup {
     /// Why the leader does not take the keys of gateways.
     gateway_fault: Mutex<Option<Fault>>,
     pub(crate) tasks: Mutex<Tasks>,
+    /// What the leader is to be told. `None` before the first plan.
+    pub(crate) backup_due_s: Mutex<Option<i64>>,
 }
 
 /// What the CacheCluster says of its masters.
@@ -69,6 +71,7 @@ impl MasterGroup {
             leader: RwLock::default(),
             gateway_fault: Mutex::default(),
             tasks: Mutex::default(),
+            backup_due_s: Mutex::default(),
         }
     }
 

@@ -296,6 +296,11 @@ async fn ask(
             view.below_floor = raise_to_floor(admin.clone()).await.err();
         }
         set_zones(monitor, masters, admin.clone(), report.get_ref()).await;
+        let due = *masters.backup_due_s.lock();
+        if let Some(at_s) = due.filter(|at_s| *at_s != report.get_ref().backup_due_s) {
+            // The next report shows whether it has arrived.
+            let _ = timeout(RESPONSE, admin.set_backup_due(v1::BackupDue { at_s })).await;
+        }
         view.set_report(report.into_inner());
         let live = view.live_workers();
         let drains = leaving.iter().filter_map(|(name, node)| {

@@ -17,6 +17,7 @@ pub mod lease;
 pub mod locations;
 pub mod name;
 pub mod object;
+pub mod problems;
 pub mod reason;
 pub mod schedule;
 pub mod secret;

@@ -26,8 +26,8 @@ macro_rules! reasons {
 }
 
 reasons! {
-    Accepted AccessDenied ApiServerFailed BackupFailed Binding CallsHanging CacheSettingsLimited ChangingMasters CleanupDeferred
-    ClusterNotFound ConflictCopies Copying CopyFailed DeleteFailed DirectoryNotEmpty SourceNotUsable
+    Accepted AccessDenied ApiServerFailed BackupFailed BackupLate Binding CallsHanging CacheSettingsLimited ChangingMasters CleanupDeferred
+    ClusterNotFound ConflictCopies Copying CopyFailed CorruptPages DeleteFailed DirectoryNotEmpty SourceNotUsable
     DatasetNotFound DatasetNotReady DatasetNotServed Deleting DirtyFiles Draining EventsFailing EventsMissed FilesFailed FilesLimited FilesLost
     Forbidden FreezeBroken Freezing GatewaysDown GatewaysStarting GroupsOverlap Healthy HostPathNotAllowed ImageNotPulled InUse Incomplete InvalidMount InvalidSchedule
     InvalidStorageClass InvalidTimeZone InvalidWarmup LimitReached
@@ -36,7 +36,7 @@ reasons! {
     PathInUse PodsCrashing PodsNotStarting PodsRefused PodsUnschedulable QuorumLost Readable Recovering RecoveryFailed Rejected RenameFailing RollingOut Running
     Scheduled SealFailed SealKeyInvalid SecondaryNotEmpty SecretNotFound SecretTooLarge SecretUnreadable Serving
     Settled StartFailed Starting StoreNotFound StoreUnreachable SubPathInvalid Succeeded SyncCostly TierFailed
-    TokenNotIssued Unreadable UnsentFiles UpgradePending UploadsFailing VolumeExpansionFailed VolumeNotAdopted VolumeOutdated VolumePending VolumeReplaced Waiting
+    TokenNotIssued Unreadable UnsentFiles UpgradePending UploadsFailing UploadsLate VolumeExpansionFailed VolumeNotAdopted VolumeOutdated VolumePending VolumeReplaced Waiting
     WaitingForFile WaitingForWarmup WarmupComplete WarmupNotFound WarmupTimedOut
     WebhookFailed WorkersDown WorkersStarting
 }
@@ -117,9 +117,9 @@ impl From<forebay_health::Reason> for Reason {
             };
         }
         same! {
-            AccessDenied CallsHanging ConflictCopies EventsFailing EventsMissed FilesLimited FilesLost FreezeBroken LimitReached
+            AccessDenied BackupLate CallsHanging ConflictCopies CorruptPages EventsFailing EventsMissed FilesLimited FilesLost FreezeBroken LimitReached
             MasterDiskFilling MastersDown MetadataLost MoveFailing NoLeader NoObjects NoWorkers RenameFailing StoreNotFound
-            StoreUnreachable TierFailed UploadsFailing WorkersDown
+            StoreUnreachable TierFailed UploadsFailing UploadsLate WorkersDown
         }
     }
 }

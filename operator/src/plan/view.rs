@@ -58,6 +58,8 @@ pub struct View {
     pub has_gateway_access: bool,
     /// Whether the leader has got the pods of volumes since it leads.
     pub has_volume_pods: bool,
+    /// What it was told of the next backup.
+    pub backup_due: Option<Timestamp>,
     pub warmups: Warmups,
     /// By node.
     pub drains: Vec<DrainStatus>,
@@ -199,6 +201,8 @@ impl View {
         self.awaits_policy = report.awaits_policy;
         self.has_gateway_access = report.has_gateway_access;
         self.has_volume_pods = report.has_volume_pods;
+        let due = Timestamp::from_second(report.backup_due_s).ok();
+        self.backup_due = due.filter(|_| report.backup_due_s != 0);
         self.usage_seen = self.seen;
         let rows = report
             .mounts

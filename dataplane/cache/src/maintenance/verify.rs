@@ -114,6 +114,8 @@ impl Store {
             return;
         }
         self.counters.corrupt_pages.fetch_add(1, Relaxed);
+        let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+        self.counters.corrupt_at_s.store(now.as_secs(), Relaxed);
         if !state.warned {
             state.warned = true;
             tracing::warn!(file = %id, page, tier = %state.tier.dir.display(),

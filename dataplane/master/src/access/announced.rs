@@ -1,5 +1,5 @@
-//! What the operator announces to the leader outside the journal: the keys of S3 gateways, and the pods of volumes. A new
-//! leader starts without either (decision 50).
+//! What the operator announces to the leader outside the journal: the keys of S3 gateways, the pods of volumes, and the
+//! time of the next backup. A new leader starts without them (decision 50).
 
 use forebay_proto::v1::{GatewayAccess, GatewayAccessResponse, Host, VolumePods};
 use parking_lot::RwLock;
@@ -9,6 +9,7 @@ pub(crate) struct Announced {
     /// With a random digest, which reveals nothing of the keys.
     access: RwLock<Option<(u64, GatewayAccess)>>,
     pods: RwLock<Option<VolumePods>>,
+    pub(crate) backup_due_s: RwLock<i64>,
 }
 
 impl Announced {

@@ -8,7 +8,10 @@ use crate::{
     access::Authorizer,
     leader::leadership::Leadership,
     metrics::Metrics,
-    raft::{node_id, proposer::Proposer},
+    raft::{
+        node_id,
+        proposer::{Proposer, now_ns},
+    },
     recovery::report::unreleased,
     workers::roster::Roster,
 };
@@ -82,6 +85,8 @@ impl Reporter {
             is_settling,
             has_operator: meta.policy().is_some(),
             hanging_calls: term.hanging_calls.current(now),
+            now_ns: now_ns(),
+            backup_due_s: *term.announced.backup_due_s.read(),
             ..of_mounts
         })
     }

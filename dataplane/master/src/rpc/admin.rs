@@ -368,6 +368,16 @@ impl Admin for AdminService {
         Ok(Response::new(v1::SetVolumePodsResponse {}))
     }
 
+    async fn set_backup_due(
+        &self,
+        request: Request<v1::BackupDue>,
+    ) -> std::result::Result<Response<v1::SetBackupDueResponse>, Status> {
+        self.metrics.call("SetBackupDue");
+        let term = self.leadership.confirmed_term().await?;
+        *term.announced.backup_due_s.write() = request.into_inner().at_s;
+        Ok(Response::new(v1::SetBackupDueResponse {}))
+    }
+
     async fn set_zones(
         &self,
         request: Request<v1::Zones>,

@@ -228,6 +228,7 @@ impl Metrics {
             ufs_requests: self.ufs_requests.get(),
             evicted_pages: cache.evicted_pages,
             corrupt_pages: cache.corrupt_pages,
+            corrupt_at_s: cache.corrupt_at_s,
             uncached_reads: self.uncached_reads.get(),
             pages_from_cache: self.pages_from_cache.get(),
             bytes_read: self.bytes_read.get(),

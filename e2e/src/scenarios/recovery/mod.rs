@@ -228,7 +228,10 @@ pub(super) fn of_three(trial: &Trial) -> anyhow::Result<String> {
     cluster.set_password("wrong-password")?;
     cluster.back_up()?;
     cluster.says("Degraded", "BackupFailed")?;
-    ensure!(is_backup_due(trial)?, "no alert would fire");
+    ensure!(
+        is_backup_due(trial)?,
+        "the metric says that no backup is due"
+    );
     cluster.set_password(bucket::PASSWORD)?;
     cluster.shows("masters.lastBackup", "s3://")?;
     ensure!(

@@ -2,13 +2,14 @@
 
 use crate::world::{World, eventually};
 use forebay_client::Master;
+use forebay_operator::plan::problems;
 use forebay_proto::v1;
 use forebay_rpc::Dialer;
 use forebay_testkit::{
     http::{get, get_within},
     process::{Forebay, Member, Playground, Running, wait_for_end},
 };
-use forebay_types::Address;
+use forebay_types::Addresses;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::{path::PathBuf, time::Duration};
@@ -115,10 +116,29 @@ impl Bed {
             limits: [("*".to_owned(), limits)].into(),
             ..v1::AccessPolicy::default()
         };
+        self.call(async |master| master.admin().set_access_policy(policy).await.unwrap());
+    }
+
+    pub(super) fn call<T>(&self, call: impl AsyncFnOnce(Master) -> T) -> T {
         Runtime::new().unwrap().block_on(async {
-            let master = Master::new(&Dialer::new(), self.masters.parse::<Address>().unwrap());
-            master.admin().set_access_policy(policy).await.unwrap();
+            let masters: Addresses = self.masters.parse().unwrap();
+            call(Master::new(&Dialer::new(), masters)).await
+        })
+    }
+
+    /// What the operator puts into the conditions of the cluster, and of a Dataset for each mount.
+    fn conditions(&self) -> String {
+        let report = self.call(async |master| {
+            let ask = || async { master.admin().report(v1::ReportRequest {}).await };
+            master.retrying("report", ask).await.unwrap().into_inner()
         });
+        let all = forebay_health::problems(&report);
+        let mut shown = problems::of_cluster(&all);
+        for mount in &report.mounts {
+            shown.extend(problems::of_store(&mount.path, &all));
+            shown.extend(problems::of_dataset(&mount.path, &all));
+        }
+        format!("{shown:?}")
     }
 
     /// The answer of the console's API.
@@ -135,6 +155,7 @@ impl Bed {
     fn text(&self, place: &str) -> String {
         match place {
             "console" => self.console("overview")["problems"].to_string(),
+            "conditions" => self.conditions(),
             "metric" => {
                 let metrics = self
                     .cluster
@@ -152,7 +173,7 @@ impl Bed {
 
     /// Waits until each place names a reason, or until none does.
     pub(super) fn await_everywhere(&self, reason: &str, is_shown: bool) {
-        for place in ["console", "report", "doctor", "metric"] {
+        for place in ["console", "report", "doctor", "conditions", "metric"] {
             self.await_at(place, reason, is_shown);
         }
     }

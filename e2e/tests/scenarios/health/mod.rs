@@ -1,19 +1,24 @@
-//! Each problem is caused for real. It shows in the console, `report`, `doctor` and the metric of alerts, and ends with its repair.
-//!
-//! The tests of the operator turn the same list into conditions.
+//! Each problem is caused for real. It shows in the console, `report`, `doctor`, conditions and the metric of alerts, and ends with
+//! its repair.
 
 mod bed;
 mod figures;
 
 use crate::world::eventually;
 use bed::Bed;
-use forebay_proto::v1::Limits;
+use forebay_proto::v1::{BackupDue, ChangedRequest, Limits};
 use forebay_testkit::{
     http::get,
     s3::{Effect, Fault, Op},
 };
 use serde_json::Value;
-use std::{fs, io::Write as _, net::TcpListener, thread, time::Duration};
+use std::{
+    fs,
+    io::Write as _,
+    net::TcpListener,
+    thread,
+    time::{Duration, UNIX_EPOCH},
+};
 
 type Repair = Box<dyn FnOnce(&mut Bed)>;
 
@@ -57,6 +62,10 @@ problems! {
     a_large_rename_is_denied: "RenameFailing", "-o write=through s3://data", deny_a_rename;
     a_move_is_denied: "MoveFailing", "-o write=through -o secondary=file://DIR -o move_to=secondary s3://data", deny_a_move;
     a_queue_is_down: "EventsFailing", "s3://data", follow_a_dead_queue;
+    a_change_has_no_event: "EventsMissed", "s3://data", change_without_an_event;
+    an_upload_takes_an_hour: "UploadsLate", "--workers=2 -o write=back -o request_timeout=10m s3://data", hold_an_upload;
+    no_backup_is_made: "BackupLate", "DIR", miss_a_backup;
+    a_cached_bit_flips: "CorruptPages", "DIR", flip_a_bit;
     a_read_hangs: "CallsHanging", "-o request_timeout=10m s3://data", hold_a_read;
 }
 
@@ -263,6 +272,82 @@ fn follow_a_dead_queue(bed: &mut Bed) -> Repair {
                 .unwrap(),
         );
     })
+}
+
+fn change_without_an_event(bed: &mut Bed) -> Repair {
+    let endpoint = format!("--option=endpoint={}", bed.world.server.endpoint);
+    let mount = move |bed: &Bed, options: &[&str]| {
+        let mount = bed.command("fs").args(["mount", "/hooked", "s3://data"]);
+        mount.arg(&endpoint).args(options).output().unwrap();
+    };
+    mount(bed, &["--option=events=webhook"]);
+    let nothing = ChangedRequest {
+        mount: "/hooked".to_owned(),
+        body: r#"{"changes": []}"#.into(),
+    };
+    eventually("the webhook is followed", Duration::from_mins(1), || {
+        let posted = bed.call(async |master| master.admin().changed(nothing.clone()).await);
+        let report = bed.command("report").arg("--json").output().unwrap();
+        posted.is_ok() && report.contains(r#""healthy""#)
+    });
+    let list = || {
+        bed.command("fs")
+            .args(["sync", "/hooked"])
+            .output()
+            .unwrap()
+    };
+    list();
+    bed.world.put_bytes("file", b"content");
+    list();
+    Box::new(move |bed| mount(bed, &[]))
+}
+
+fn hold_an_upload(bed: &mut Bed) -> Repair {
+    let fault = bed
+        .world
+        .server
+        .inject(Fault::new(Effect::Hold).on(Op::Put));
+    fs::write(bed.at("file"), "content").unwrap();
+    an_hour_later(bed);
+    Box::new(move |_| fault.lift())
+}
+
+fn an_hour_later(bed: &mut Bed) {
+    let master = bed.kill("master", |_| true);
+    bed.restart_as(&master, |it| it.with_clock("+1h").unwrap());
+}
+
+/// Plays the operator.
+fn miss_a_backup(bed: &mut Bed) -> Repair {
+    let set_due = |bed: &Bed, in_minutes: i64| {
+        let now_s = UNIX_EPOCH.elapsed().unwrap().as_secs().cast_signed();
+        let at_s = now_s + 60 * in_minutes;
+        bed.call(async |master| {
+            master
+                .admin()
+                .set_backup_due(BackupDue { at_s })
+                .await
+                .unwrap()
+        });
+    };
+    set_due(bed, -25);
+    bed.await_everywhere("BackupLate", false);
+    set_due(bed, -35);
+    Box::new(move |bed| set_due(bed, 60))
+}
+
+fn flip_a_bit(bed: &mut Bed) -> Repair {
+    let size = 3 << 20;
+    fs::write(bed.world.dir.path().join("store/file"), vec![0; size]).unwrap();
+    bed.command("fs").args(["load", "/"]).output().unwrap();
+    let worker = bed.kill("worker", |_| true);
+    let cache = walkdir::WalkDir::new(bed.dir("worker-0/cache")).into_iter();
+    let has_size = |it: &walkdir::DirEntry| it.metadata().unwrap().len() == size as u64;
+    let cached = cache.flatten().find(has_size).unwrap();
+    let file = fs::File::options().write(true).open(cached.path());
+    file.unwrap().write_all(&[1]).unwrap();
+    bed.restart_as(&worker, |it| it.env("FOREBAY_SCRUB__INTERVAL_SECONDS", "1"));
+    Box::new(an_hour_later)
 }
 
 fn hold_a_read(bed: &mut Bed) -> Repair {

@@ -116,8 +116,10 @@ pub(super) fn plan(observed: &Observed<'_>) -> Plan {
     let Some(backup) = &observed.cluster.spec.masters.backup else {
         return Plan::default();
     };
+    // The first one is due from when the leader was told so.
+    let told = observed.view.backup_due.unwrap_or(observed.now);
     let mut plan = Plan {
-        is_backup_due: true,
+        backup_due: Some(told.min(observed.now)),
         ..Plan::default()
     };
     let times = match Times::new(&backup.schedule, "spec.masters.backup.schedule") {
@@ -131,17 +133,14 @@ pub(super) fn plan(observed: &Observed<'_>) -> Plan {
     };
     let last = last(observed).filter(|last| last.uri == backup.uri);
     let next = last.and_then(|last| times.next(last.time.0));
-    if let Some(next) = next.filter(|next| *next > observed.now) {
-        (plan.is_backup_due, plan.requeue_after) = (
-            false,
-            Some(next.duration_since(observed.now).unsigned_abs()),
-        );
-    }
+    plan.backup_due = next.or(plan.backup_due);
+    let ahead = next.filter(|next| *next > observed.now);
+    plan.requeue_after = ahead.map(|next| next.duration_since(observed.now).unsigned_abs());
     let Some(quorum) = &observed.view.quorum else {
         return plan;
     };
     let error = match store(backup.store(), observed.cluster, &observed.sources) {
-        Ok(store) if plan.is_backup_due => {
+        Ok(store) if ahead.is_none() => {
             let request = StoreBackupRequest {
                 store: Some(store),
                 keep: backup.keep,

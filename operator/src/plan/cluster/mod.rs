@@ -95,8 +95,8 @@ pub struct Plan {
     pub step: Option<Step>,
     /// A backup or recovery to start.
     pub task: Option<task::Task>,
-    /// The last scheduled backup has not succeeded yet.
-    pub is_backup_due: bool,
+    /// The time of the first scheduled backup that has not succeeded.
+    pub backup_due: Option<k8s_openapi::jiff::Timestamp>,
     /// Paths of mounts whose Dataset no longer exists.
     pub unmount: Vec<String>,
     pub findings: Vec<Finding>,
@@ -181,7 +181,7 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
             || rollout::waits_for(observed, rollout::is_automatic).is_some(),
         status,
         task,
-        is_backup_due: backup.is_backup_due,
+        backup_due: backup.backup_due,
         note: backup::others(observed),
         requeue_after: [look, backup.requeue_after, recovery.requeue_after]
             .into_iter()

@@ -274,20 +274,6 @@ fn was(observed: &Observed<'_>, reasons: &[Reason]) -> bool {
     ready.is_some_and(|c| c.status == "True" || reasons.iter().any(|reason| c.reason == *reason))
 }
 
-/// The first few problems of each reason that masters and workers have. The pods say more of those that are down, and the recovery
-/// of a loss.
-fn listed(observed: &Observed<'_>, said: &[(Reason, String)]) -> Vec<(Reason, String)> {
-    let all = observed.view.problems.chunk_by(|a, b| a.reason == b.reason);
-    let reasons = all.filter_map(|same| {
-        let own = same.iter().filter(|it| it.object.path().is_none());
-        let texts: Vec<_> = own.take(NAMED).map(ToString::to_string).collect();
-        (!texts.is_empty()).then(|| (Reason::from(same[0].reason), texts.join("; ")))
-    });
-    let is_new =
-        |reason: Reason| reason != Reason::MetadataLost && said.iter().all(|(it, _)| *it != reason);
-    reasons.filter(|(reason, _)| is_new(*reason)).collect()
-}
-
 fn degraded(
     facts: &Facts<'_>,
     groups: &[Group<'_>],
@@ -342,7 +328,13 @@ fn degraded(
         );
         found.push((reason, message));
     }
-    let mut listed = listed(observed, &found);
+    let mut listed = crate::plan::problems::of_cluster(&observed.view.problems);
+    // The pods say more of those that are down, the recovery of a loss, and a failed backup of a late one.
+    listed.retain(|(reason, _)| match reason {
+        Reason::MetadataLost => false,
+        Reason::BackupLate => facts.backup.is_none(),
+        _ => found.iter().all(|(said, _)| said != reason),
+    });
     let notice = listed.pop_if(|(reason, _)| *reason == Reason::FilesLimited);
     found.extend(listed);
     if let Some(why) = observed.not_grown {

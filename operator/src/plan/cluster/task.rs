@@ -54,7 +54,7 @@ impl Tasks {
 pub(super) struct Plan {
     pub(super) start: Option<Task>,
     pub(super) fault: Option<(Reason, String)>,
-    pub(super) is_backup_due: bool,
+    pub(super) backup_due: Option<Timestamp>,
     pub(super) requeue_after: Option<Duration>,
 }
 

@@ -38,11 +38,12 @@ use crate::plan::{
     },
     name::{FINALIZER, Key, Names, cluster_of, root, uid},
     object::Object,
+    problems,
     reason::Reason,
     unreadable::{self, Unreadable},
 };
 use forebay_crds::{CacheCluster, Dataset, DatasetStatus, Mount, Write};
-use forebay_health::{self as health, Problem};
+use forebay_health::Problem;
 use forebay_proto::v1::{MountUsage, VolumeJob};
 use forebay_seal::SealKey;
 use forebay_types::{
@@ -86,9 +87,6 @@ pub struct Observed<'a> {
     pub user_volumes: &'a [UserVolume],
     pub now: Timestamp,
 }
-
-/// Most problems in the message of a condition.
-const NAMED_PROBLEMS: usize = 3;
 
 /// The volume of a claim that a user created from the Dataset.
 #[derive(Clone, Debug)]
@@ -333,7 +331,7 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
                 .findings
                 .iter_mut()
                 .find(|f| f.reason == Reason::Healthy);
-            let trouble = listed(dataset, problems)
+            let trouble = problems::of_dataset(&root(&Key::of(dataset)), problems)
                 .or_else(|| events::trouble(observed))
                 .or_else(|| cache::trouble(dataset, cluster))
                 .or_else(|| Some((Reason::InvalidMount, status::stray_blank(dataset, usage)?)))
@@ -368,24 +366,6 @@ fn serve(observed: &Observed<'_>, cluster: &CacheCluster) -> Plan {
         }
     }
     plan
-}
-
-/// The problems that the mounts of a Dataset have, under the reason of the first.
-fn listed(dataset: &Dataset, problems: &[Problem]) -> Option<(Reason, String)> {
-    let root = root(&Key::of(dataset));
-    let own = problems.iter().filter_map(|problem| {
-        let health::Object::Mount(path) = &problem.object else {
-            return None;
-        };
-        let inside = path
-            .strip_prefix(&root)
-            .filter(|rest| rest.is_empty() || rest.starts_with('/'))?;
-        // The standings of its mounts have the failures of their stores.
-        let text = format!("/{}: {}", inside.trim_start_matches('/'), problem.message());
-        (!problem.reason.is_of_store()).then_some((problem.reason, text))
-    });
-    let (reasons, texts): (Vec<_>, Vec<_>) = own.take(NAMED_PROBLEMS).unzip();
-    Some(((*reasons.first()?).into(), texts.join("; ")))
 }
 
 /// What a loss of metadata means to the users of a Dataset, who may be unable to see its cluster.
@@ -452,16 +432,10 @@ fn mounts(
             None => {
                 let attempt = observed.attempts.get(&wanted.path);
                 let mut verdict = mount::judge(&wanted, table, attempt, in_use, observed.now);
-                let is_of_store = |it: &&Problem| {
-                    it.reason.is_of_store() && it.object.path() == Some(&wanted.path)
-                };
-                if let Some(problem) = problems.iter().find(is_of_store)
+                if let Some((reason, message)) = problems::of_store(&wanted.path, problems)
                     && verdict.standing == Standing::Mounted
                 {
-                    verdict.standing = Standing::Failed {
-                        reason: problem.reason.into(),
-                        message: problem.message(),
-                    };
+                    verdict.standing = Standing::Failed { reason, message };
                 }
                 verdict
             }

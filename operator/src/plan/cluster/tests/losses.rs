@@ -112,7 +112,7 @@ fn a_backup_is_due_from_its_time_until_it_succeeds() {
         let plan = case.plan();
         (
             plan.task.is_some(),
-            plan.is_backup_due,
+            plan.backup_due.is_some_and(|at| at <= case.now),
             plan.findings[2].reason,
         )
     };

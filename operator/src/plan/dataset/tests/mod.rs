@@ -59,8 +59,8 @@ fn not_ready_for(reason: Reason) -> CacheCluster {
 
 fn fault(path: &str) -> Vec<Problem> {
     vec![Problem {
-        reason: health::Reason::StoreUnreachable,
-        object: health::Object::Mount(path.to_owned()),
+        reason: forebay_health::Reason::StoreUnreachable,
+        object: forebay_health::Object::Mount(path.to_owned()),
         cause: "no answer".to_owned(),
         remedy: "wait".to_owned(),
     }]
@@ -179,7 +179,7 @@ impl Case {
             usage: self.usage.values().cloned().collect(),
             ..Default::default()
         };
-        let problems = [self.faults.clone(), health::problems(&report)].concat();
+        let problems = [self.faults.clone(), forebay_health::problems(&report)].concat();
         plan(&Observed {
             dataset: &self.dataset,
             cluster: self.cluster.as_ref(),
