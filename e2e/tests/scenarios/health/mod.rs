@@ -314,7 +314,13 @@ fn hold_an_upload(bed: &mut Bed) -> Repair {
 
 fn an_hour_later(bed: &mut Bed) {
     let master = bed.kill("master", |_| true);
-    bed.restart_as(&master, |it| it.with_clock("+1h").unwrap());
+    let keys = bed.world.credentials.clone();
+    bed.restart_as(&master, |it| {
+        it.with_clock("+1h")
+            .unwrap()
+            .env("AWS_ACCESS_KEY_ID", &keys.access_key)
+            .env("AWS_SECRET_ACCESS_KEY", &keys.secret_key)
+    });
 }
 
 /// Plays the operator.
