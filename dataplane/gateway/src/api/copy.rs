@@ -20,7 +20,7 @@ use s3s::{
 };
 use std::ops::Range;
 
-fn source(source: &CopySource) -> S3Result<(&str, &str)> {
+fn source<'a>(exchange: &Exchange, source: &'a CopySource) -> S3Result<(&'a str, &'a str)> {
     let CopySource::Bucket {
         bucket,
         key,
@@ -33,6 +33,15 @@ fn source(source: &CopySource) -> S3Result<(&str, &str)> {
         ));
     };
     require_null(version_id.as_deref())?;
+    if exchange
+        .verified
+        .get()
+        .is_some_and(|it| it.has_wrapped_source)
+    {
+        let inner = key.strip_prefix('/').unwrap_or(key).split_once('/');
+        return inner
+            .ok_or_else(|| s3_error!(InvalidArgument, "the source of a copy must be BUCKET/KEY"));
+    }
     Ok((bucket, key))
 }
 
@@ -102,7 +111,10 @@ impl Api {
             .and_then(|it| it.to_str().ok())
             .filter(|it| it.contains('+'));
         if let Some(Ok(with_blanks)) = header.map(|it| CopySource::parse(&it.replace('+', "%20"))) {
-            match self.compare(exchange, source(&with_blanks)?).await {
+            match self
+                .compare(exchange, source(exchange, &with_blanks)?)
+                .await
+            {
                 Err(error)
                     if matches!(
                         error.code(),
@@ -111,7 +123,7 @@ impl Api {
                 found => return found,
             }
         }
-        self.compare(exchange, source(literal)?).await
+        self.compare(exchange, source(exchange, literal)?).await
     }
 
     /// Refuses a copy whose client may have taken its headers from an answer that lacked them.
@@ -173,7 +185,7 @@ pub(super) async fn object(
     let bucket = api.bucket(exchange.key()?, &input.bucket).await?;
     let (place, from) = (
         api.to_change(&bucket, exchange.key()?, &input.key).await?,
-        source(&input.copy_source)?,
+        source(exchange, &input.copy_source)?,
     );
     let replaces = |directive| {
         request

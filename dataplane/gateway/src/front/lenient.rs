@@ -10,17 +10,18 @@ use http::{
     request::Parts,
 };
 use s3s::{
-    Body, S3Request, S3Response, S3Result, TrailingHeaders, region::Region, route::S3Route,
-    s3_error, service::S3Service,
+    Body, S3Request, S3Response, S3Result, TrailingHeaders,
+    dto::{CopySource, ParseCopySourceError},
+    region::Region,
+    route::S3Route,
+    s3_error,
+    service::S3Service,
 };
 
+const COPY_SOURCE: &str = "x-amz-copy-source";
+
 /// What the headers start with that a presigned URL may have in its query.
-const HOISTED: [&str; 4] = [
-    METADATA,
-    TAGGING,
-    "x-amz-copy-source",
-    "x-amz-metadata-directive",
-];
+const HOISTED: [&str; 4] = [METADATA, TAGGING, COPY_SOURCE, "x-amz-metadata-directive"];
 
 /// What the first pass has found out.
 pub(crate) struct Verified {
@@ -28,6 +29,17 @@ pub(crate) struct Verified {
     /// Headers of the object that `s3s` cannot read.
     pub(crate) withheld: HeaderMap,
     pub(crate) trailers: Option<TrailingHeaders>,
+    /// The key in `x-amz-copy-source` starts with the real bucket.
+    pub(crate) has_wrapped_source: bool,
+}
+
+/// Wraps the source of a copy whose bucket has a name that only `s3s` refuses, such as `db`.
+fn wrapped_source(headers: &HeaderMap) -> Option<HeaderValue> {
+    let source = headers.get(COPY_SOURCE)?.to_str().ok()?;
+    let Err(ParseCopySourceError::InvalidBucketName) = CopySource::parse(source) else {
+        return None;
+    };
+    format!("any/{source}").try_into().ok()
 }
 
 /// The route of the first pass.
@@ -64,6 +76,11 @@ pub(super) fn unsign(
     for (name, value) in hoisted(&head.uri) {
         head.headers.entry(name).or_insert(value);
     }
+    let wrapped = wrapped_source(&head.headers);
+    let has_wrapped_source = wrapped.is_some();
+    if let Some(source) = wrapped {
+        head.headers.insert(COPY_SOURCE, source);
+    }
     let withheld: HeaderMap = head
         .headers
         .iter()
@@ -86,6 +103,7 @@ pub(super) fn unsign(
             key,
             withheld,
             trailers,
+            has_wrapped_source,
         });
     Ok(())
 }
@@ -124,10 +142,14 @@ impl S3Route for Lenient {
         headers: &HeaderMap,
         extensions: &mut Extensions,
     ) -> bool {
+        let is_odd = || {
+            headers.iter().any(|header| is_withheld(&header))
+                || hoisted(uri).next().is_some()
+                || wrapped_source(headers).is_some()
+        };
+        // A service has only one route.
         matches!(*method, Method::PUT | Method::POST)
-            && (headers.iter().any(|header| is_withheld(&header)) || hoisted(uri).next().is_some()
-// A service has only one route.
-|| self.ahead.is_match(method, uri, headers, extensions))
+            && (is_odd() || self.ahead.is_match(method, uri, headers, extensions))
     }
 
     async fn call(&self, request: S3Request<Body>) -> S3Result<S3Response<Body>> {

@@ -44,6 +44,18 @@ fn a_bucket_copies_objects_and_parts_by_itself() {
 }
 
 #[test]
+fn a_bucket_of_two_letters_is_a_source() {
+    let gateway = Gateway::on_bucket(&[]);
+    gateway.store.put("db/a b", b"content");
+    for (from, to) in [("db/a%20b", "db/one"), ("/db/a+b", "db/two")] {
+        gateway.copy(from, to).send().ok();
+        gateway.store.assert_has(to, b"content");
+    }
+    let missing = gateway.copy("no/a", "db/three").send();
+    assert_eq!(missing.outcome(), "404 NoSuchBucket");
+}
+
+#[test]
 fn a_worker_makes_conditional_copies_of_any_size() {
     for gateway in Gateway::both(&[]) {
         for (size, to) in [(0, "box/empty"), (17 << 20, "box/large")] {
