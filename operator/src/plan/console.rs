@@ -2,7 +2,7 @@
 
 use crate::plan::{
     cluster::observed_pod::ObservedPod,
-    dataset::volume,
+    dataset::{may_use, volume},
     name::{Key, MANAGED_BY, MANAGER, cluster_of, dataset_of, root, uid},
 };
 use forebay_console::{self as console, NAME, Problem, SERVICE_ANNOTATION};
@@ -143,7 +143,11 @@ pub fn visible(observed: &Observed, grant: &Grant) -> Vec<(Option<String>, conso
     let mut datasets = BTreeMap::new();
     for dataset in &observed.datasets {
         let (key, cluster) = (Key::of(&**dataset), cluster_of(dataset));
-        if grant.datasets.contains(&key)
+        // It stays mounted for the pods that run.
+        let refuses =
+            |it: &Arc<CacheCluster>| Key::of(&**it) == cluster && !may_use(it, &key.namespace);
+        let has_ended = served.contains(&key) && observed.clusters.iter().any(refuses);
+        if grant.datasets.contains(&key) && !has_ended
             || grant.clusters.contains(&cluster) && served.contains(&key)
         {
             let problems = problems(dataset.status.iter().flat_map(|status| &status.conditions));
@@ -168,9 +172,10 @@ pub fn visible(observed: &Observed, grant: &Grant) -> Vec<(Option<String>, conso
         .iter()
         .map(|it| (Key::of(&**it), cluster_of(it)))
         .collect();
-    for (claim, path, _) in provisioned(&observed.volumes) {
+    for (claim, path, volume) in provisioned(&observed.volumes) {
+        let has_ended = volume::access_ended(volume).is_some();
         if let Some(cluster) = dataset_of(&path).and_then(|it| clusters_of.get(&it))
-            && (grant.datasets.contains(&Key::new(&claim.namespace, ""))
+            && (grant.datasets.contains(&Key::new(&claim.namespace, "")) && !has_ended
                 || grant.clusters.contains(cluster))
         {
             let shown = console::Dataset {
@@ -303,6 +308,7 @@ fn problems<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec<Problem>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use forebay_types::policy::ACCESS_ENDED;
     use serde_json::{from_value, json};
 
     #[test]
@@ -336,6 +342,38 @@ mod tests {
                 opens,
                 "{user} for {audience}"
             );
+        }
+    }
+
+    #[test]
+    fn a_namespace_whose_access_has_ended_sees_nothing() {
+        let volume = |name: &str, sub_path: &str, annotations| {
+            let attributes = json!({"path": "/ml/d", "subPath": sub_path});
+            let csi = json!({"driver": "csi.forebay.io", "volumeHandle": name, "volumeAttributes": attributes});
+            let spec = json!({"csi": csi, "claimRef": {"namespace": name, "name": "c"}});
+            let metadata = json!({"name": name, "annotations": annotations});
+            Arc::new(from_value(json!({"metadata": metadata, "spec": spec})).unwrap())
+        };
+        for (allowed, ended, count) in [("ml", "other", 1), ("other", ACCESS_ENDED, 0)] {
+            let spec = json!({"access": {"namespaces": [allowed]}, "workers": []});
+            let cluster = json!({"metadata": {"namespace": "ops", "name": "c"}, "spec": spec});
+            let spec = json!({"clusterRef": {"name": "c", "namespace": "ops"}, "mounts": []});
+            let dataset = json!({"metadata": {"namespace": "ml", "name": "d"}, "spec": spec});
+            let of_claim = json!({"pv.kubernetes.io/provisioned-by": "", ended: "why"});
+            let observed = Observed {
+                clusters: vec![Arc::new(from_value(cluster).unwrap())],
+                datasets: vec![Arc::new(from_value(dataset).unwrap())],
+                volumes: vec![volume("ml", "", json!({})), volume("hr", "hr/c", of_claim)],
+                ..Observed::default()
+            };
+            let seen = |namespace| {
+                let clusters = visible(&observed, &Grant::of_namespace(namespace));
+                clusters
+                    .iter()
+                    .map(|(_, it)| it.datasets.len())
+                    .sum::<usize>()
+            };
+            assert_eq!(["ml", "hr", "ops"].map(seen), [count, count, 2]);
         }
     }
 
