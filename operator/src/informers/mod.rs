@@ -409,35 +409,25 @@ impl Informers {
         })
     }
 
-    /// The nodes that are cordoned or about to be removed, if they have pods of a cluster or are `known`.
-    pub(crate) fn leaving_nodes(
-        &self,
-        cluster: &Names,
-        known: &BTreeSet<String>,
-    ) -> BTreeMap<String, LeavingNode> {
-        if self.nodes.find(is_leaving).is_none() {
-            return BTreeMap::new();
-        }
-        let leaves = |name: &str| {
-            self.nodes
-                .get(&Ref::new(name))
-                .is_some_and(|it| is_leaving(&it))
-        };
-        let mut nodes: BTreeMap<_, _> = known
-            .iter()
-            .filter(|name| leaves(name))
-            .map(|name| (name.clone(), LeavingNode::default()))
+    /// The nodes that are cordoned or about to be removed.
+    pub(crate) fn leaving_nodes(&self, cluster: &Names) -> BTreeMap<String, LeavingNode> {
+        let all = self.nodes.state();
+        let leaving = all.iter().filter(|it| is_leaving(it));
+        let mut nodes: BTreeMap<_, _> = leaving
+            .map(|it| (it.name_any(), LeavingNode::default()))
             .collect();
+        if nodes.is_empty() {
+            return nodes;
+        }
         for pod in self.pods_of(cluster) {
-            let Some(node) = pod.node().filter(|name| leaves(name)) else {
+            let Some(node) = pod.node().and_then(|name| nodes.get_mut(name)) else {
                 continue;
             };
             let is_pod = |id: &u64| cluster.master_pod(*id) == pod.name_any();
             if let Some(id) = (1..=u64::from(MASTERS_MOST)).find(is_pod) {
-                nodes.entry(node.to_owned()).or_default().masters.insert(id);
-            } else if let Some(address) = pod.worker_address().filter(|_| pod.component() == WORKER)
-            {
-                nodes.entry(node.to_owned()).or_default().worker = Some(address);
+                node.masters.insert(id);
+            } else if pod.component() == WORKER {
+                node.worker = Some(pod.worker_address().unwrap_or_default());
             }
         }
         nodes

@@ -256,12 +256,7 @@ async fn ask(
     let leaving = monitor
         .informers
         .upgrade()
-        .map_or_default(|all| all.leaving_nodes(masters.names(), &before.master_nodes));
-    view.master_nodes = leaving
-        .iter()
-        .filter(|(name, node)| !node.masters.is_empty() || before.master_nodes.contains(*name))
-        .map(|(name, _)| name.clone())
-        .collect();
+        .map_or_default(|all| all.leaving_nodes(masters.names()));
     channels.retain(|id, _| *id <= replicas);
     for id in 1..=replicas {
         if let Ok(address) = (monitor.dial)(masters.names(), id) {

@@ -63,8 +63,6 @@ pub struct View {
     pub warmups: Warmups,
     /// By node.
     pub drains: Vec<DrainStatus>,
-    /// Leaving nodes that have or had a master. Their drains are still reported after it has moved.
-    pub master_nodes: BTreeSet<String>,
     /// Figures of mounts by path; updated less often, see [`View::keep_usage`].
     pub usage: Arc<BTreeMap<String, v1::MountUsage>>,
     /// When they were updated.

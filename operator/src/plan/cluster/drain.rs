@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What a cluster has on a node that is cordoned or about to be removed.
 #[derive(Clone, Debug, Default)]
 pub struct LeavingNode {
-    /// The address of its worker.
+    /// The address of its worker, which is empty until its pod has one.
     pub worker: Option<String>,
     pub masters: BTreeSet<u64>,
 }
@@ -40,13 +40,16 @@ pub fn with_masters(
         if let Some(master) = node.masters.first().filter(|_| !has_majority) {
             drain.complete = false;
             drain.message = Some(format!(
-                "the masters have no majority without pod {}: delete it to move it to another node; if its volume cannot move, first run 3 masters, with 2 on nodes that stay",
+                "the masters have no majority without pod {}: run 3 masters, with 2 on nodes that stay; or delete the pod, but only if another node can use its volume",
                 names.master_pod(*master)
             ));
         }
         Some(drain)
     };
-    leaving.iter().filter_map(of_node).collect()
+    let mut nodes: Vec<_> = leaving.iter().collect();
+    // The status has room only for the first.
+    nodes.sort_by_key(|(_, node)| node.worker.is_none() && node.masters.is_empty());
+    nodes.into_iter().filter_map(of_node).collect()
 }
 
 /// The state of a node according to its job, or the reason why it has none.
