@@ -25,6 +25,17 @@ impl Meter {
         });
     }
 
+    /// Those of the requests since the last call whose directories are known. To be called before [`Meter::take`], which then
+    /// has all of them.
+    pub fn take_by_directory(&self) -> Vec<(MountId, Vec<u8>, Requests)> {
+        let of_store = |watched: &Watched| {
+            let mount = watched.mount;
+            let all = watched.store.take_requests_by_directory().into_iter();
+            all.map(move |(prefix, requests)| (mount, prefix, requests))
+        };
+        self.0.lock().iter().flat_map(of_store).collect()
+    }
+
     /// Reports the requests since the last call, and drops the stores that nobody else uses.
     pub fn take(&self, mut report: impl FnMut(MountId, Requests)) {
         self.0.lock().retain_mut(|watched| {

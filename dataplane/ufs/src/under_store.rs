@@ -282,6 +282,11 @@ pub trait UnderStore: Any + Send + Sync {
 
     /// Requests sent so far.
     fn requests(&self) -> Requests;
+
+    /// The requests since the last call, by the prefix of their directory. Only stores that charge for them tell.
+    fn take_requests_by_directory(&self) -> Vec<(Vec<u8>, Requests)> {
+        Vec::new()
+    }
 }
 
 pub(crate) fn too_large(key: &[u8], limit: usize) -> Error {

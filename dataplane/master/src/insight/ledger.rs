@@ -18,9 +18,10 @@ use forebay_namespace::{
 use forebay_proto::v1::{
     DailyUsageRequest, DailyUsageResponse, Traffic, daily_usage_response::Row,
 };
+use forebay_types::claims::Claims;
 use parking_lot::{Mutex, MutexGuard};
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     iter::once,
     path::Path,
     sync::Arc,
@@ -35,6 +36,17 @@ const LEAVING_TIMEOUT: Duration = Duration::from_secs(1);
 const BATCH: usize = 1_000;
 /// … and after how many an answer ends with its day.
 const PAGE: usize = 10_000;
+
+fn traffic_of(requests: forebay_ufs::Requests) -> Traffic {
+    Traffic {
+        bytes_from_store: requests.bytes,
+        gets: requests.read,
+        heads: requests.stat,
+        lists: requests.list,
+        writes: requests.write,
+        ..Traffic::default()
+    }
+}
 
 pub(crate) struct Ledger {
     context: JobContext,
@@ -79,19 +91,20 @@ impl Ledger {
     pub(super) fn books(&self) -> MutexGuard<'_, Books> {
         let (workers, rows) = (self.context.fleet.workers(), self.mounts.rows());
         let (mut traffic, usage) = (workers.take_traffic(), workers.usage(Instant::now()));
+        let mut claims = BTreeMap::new();
+        for (mount, prefix, new) in self.mounts.requests.take_by_directory() {
+            let row = || self.context.namespace.meta().mount(mount);
+            let of_mount = || row().map_or_default(|it| Claims::of(&it.spec.quotas()));
+            if let Some(claim) = claims.entry(mount).or_insert_with(of_mount).around(&prefix) {
+                *traffic.entry((mount, Some(claim.clone()))).or_default() += traffic_of(new);
+            }
+        }
         self.mounts.requests.take(|mount, new| {
             if new.retried > 0 {
                 self.mounts.suspect(mount);
             }
             self.spending.lock().add(mount, [new.list, new.stat]);
-            *traffic.entry((mount, None)).or_default() += Traffic {
-                bytes_from_store: new.bytes,
-                gets: new.read,
-                heads: new.stat,
-                lists: new.list,
-                writes: new.write,
-                ..Traffic::default()
-            };
+            *traffic.entry((mount, None)).or_default() += traffic_of(new);
         });
         let mut readings = Vec::new();
         for (mount, row) in rows {

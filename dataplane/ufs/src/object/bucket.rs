@@ -225,6 +225,7 @@ impl Bucket {
 
     async fn try_list(&self, query: &ListQuery<'_>, patience: u32) -> Result<Listing, Failure> {
         self.counter.list();
+        self.counter.attribute(query.prefix, |it| &mut it.list);
         let route = self.route();
         let endpoint = route.client.endpoint();
         let request = Draft::bucket(endpoint, route.protocol.list(query)).with_patience(patience);
@@ -378,6 +379,7 @@ impl Bucket {
             return Err(Failure::permanent(Error::new(Code::NotFound, message)));
         }
         self.counter.stat();
+        self.counter.attribute(key, |it| &mut it.stat);
         let route = self.route();
         let request = || {
             let request = Draft::object(Method::HEAD, route.client.endpoint(), key);

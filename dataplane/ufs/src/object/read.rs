@@ -32,6 +32,7 @@ impl Bucket {
         expected: &Fingerprint,
     ) -> Result<HttpBody, Failure> {
         self.counter.read();
+        self.counter.attribute(key, |it| &mut it.read);
         let route = self.route();
         // In a frozen mount the response is proof enough, and a refusal would cost a HEAD.
         let condition = if self.versions.is_some()

@@ -158,6 +158,7 @@ impl Bucket {
             request.headers.remove(writes.mark());
         }
         self.counter.write();
+        self.counter.attribute(key, |it| &mut it.write);
         let send = |request| {
             self.send_by(&*route.protocol, client, request)
                 .inspect(|sent| {

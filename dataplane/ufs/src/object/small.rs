@@ -28,6 +28,7 @@ impl Bucket {
 
     async fn try_get_small(&self, key: &[u8], limit: usize) -> Result<Option<Bytes>, Failure> {
         self.counter.read();
+        self.counter.attribute(key, |it| &mut it.read);
         let route = self.route();
         let request = Draft::object(Method::GET, route.client.endpoint(), key);
         let response = self.send(&route, request).await?;

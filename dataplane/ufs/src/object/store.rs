@@ -351,4 +351,8 @@ impl UnderStore for ObjectStore {
     fn requests(&self) -> Requests {
         self.bucket.counter.get()
     }
+
+    fn take_requests_by_directory(&self) -> Vec<(Vec<u8>, Requests)> {
+        self.bucket.counter.take_by_directory(&self.bucket.base)
+    }
 }

@@ -91,4 +91,8 @@ impl UnderStore for UnlistedStore {
     fn requests(&self) -> Requests {
         self.0.requests()
     }
+
+    fn take_requests_by_directory(&self) -> Vec<(Vec<u8>, Requests)> {
+        self.0.take_requests_by_directory()
+    }
 }

@@ -167,4 +167,10 @@ impl UnderStore for Union {
         }
         secondary.combine(self.primary.requests(), u64::saturating_add)
     }
+
+    fn take_requests_by_directory(&self) -> Vec<(Vec<u8>, Requests)> {
+        [&self.primary, &self.secondary]
+            .map(|it| it.take_requests_by_directory())
+            .concat()
+    }
 }

@@ -48,6 +48,17 @@ struct State {
     sample: Option<Sample>,
 }
 
+fn traffic_of(requests: forebay_ufs::Requests) -> Traffic {
+    Traffic {
+        bytes_from_store: requests.bytes,
+        gets: requests.read,
+        heads: requests.stat,
+        lists: requests.list,
+        writes: requests.write,
+        ..Traffic::default()
+    }
+}
+
 impl State {
     /// `of_claim`: what only the claim gets, because the meter counts it for the mount.
     fn add(&mut self, share: Share, traffic: Traffic, of_claim: Traffic) {
@@ -155,9 +166,21 @@ impl Activity {
     /// The traffic of the claims that still exist. It is a part of that of their mounts.
     pub(crate) fn traffic_of_claims(
         &self,
-        exists: impl Fn(&Share) -> bool,
+        share_of: impl Fn(MountId, &[u8]) -> Share,
     ) -> BTreeMap<Share, Traffic> {
+        let requests = self.requests.take_by_directory();
         let mut state = self.state.lock();
+        for (mount, prefix, new) in requests {
+            state.add(
+                share_of(mount, &prefix),
+                Traffic::default(),
+                traffic_of(new),
+            );
+        }
+        let exists = |share: &Share| {
+            let claim = share.claim.as_deref().unwrap_or_default();
+            share_of(share.mount, claim.as_bytes()) == *share
+        };
         state.claims.retain(|share, _| exists(share));
         state.claims.clone()
     }
@@ -165,14 +188,7 @@ impl Activity {
     /// The traffic of the mounts that still exist.
     pub(crate) fn traffic(&self, exists: impl Fn(MountId) -> bool) -> BTreeMap<MountId, Traffic> {
         self.requests.take(|mount, new| {
-            *self.state.lock().mounts.entry(mount).or_default() += Traffic {
-                bytes_from_store: new.bytes,
-                gets: new.read,
-                heads: new.stat,
-                lists: new.list,
-                writes: new.write,
-                ..Traffic::default()
-            };
+            *self.state.lock().mounts.entry(mount).or_default() += traffic_of(new);
         });
         let mut state = self.state.lock();
         state.mounts.retain(|mount, _| exists(*mount));

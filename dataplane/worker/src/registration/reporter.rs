@@ -163,10 +163,8 @@ impl Registrant for Reporter {
         activity.set_capacity(self.worker().capacity);
         let exists = |mount| view.mounts.contains_key(&mount);
         // The claims first, so that their mounts have at least as much.
-        let of_claims = activity.traffic_of_claims(|share| {
-            let claim = share.claim.as_deref().unwrap_or_default();
-            self.engine.sources.share(share.mount, claim.as_bytes()) == *share
-        });
+        let of_claims =
+            activity.traffic_of_claims(|mount, key| self.engine.sources.share(mount, key));
         let of_mounts = activity.traffic(exists).into_iter();
         for (share, traffic) in of_mounts
             .map(|(mount, it)| (mount.into(), it))

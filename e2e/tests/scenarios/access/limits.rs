@@ -3,7 +3,7 @@
 use super::{PATIENCE, Scene, node, tickets::mkdir};
 use crate::world::eventually;
 use forebay_client::Master;
-use forebay_proto::v1;
+use forebay_proto::v1::{self, insight_client::InsightClient};
 use forebay_types::{Code, MountId, Principal};
 use std::time::{Duration, Instant};
 
@@ -254,5 +254,33 @@ fn the_cached_files_of_a_claim_count_against_its_own_namespace() {
         let [a, b] = ["a", "b"].map(|it| &claims[&format!("/owner/homes/{it}/home")]);
         (a.cached_bytes, a.at_cache_limit, b.at_cache_limit) == (6 * MIB, false, true)
             && (MIB..=8 * MIB).contains(&b.cached_bytes)
+    });
+}
+
+#[test]
+fn the_requests_for_a_claim_count_against_its_own_namespace() {
+    let (mut scene, caller, _) = claims(v1::Limits::default());
+    scene.world.put("owner/homes/b/home/data/large", 1, MIB);
+    let worker = scene.start_worker("n");
+    let file = scene.open(&caller, "/owner/homes/b/home/data/large");
+    scene.read(node("n"), &worker, &file.unwrap()).unwrap();
+    let operator = scene.cluster.dialer(Principal::Operator).unwrap();
+    eventually("only b has read", PATIENCE, || {
+        let request = v1::DailyUsageRequest {
+            paths: vec!["/owner".to_owned()],
+            since_day: 0,
+        };
+        let usage = scene.call(async || {
+            let mut client = InsightClient::new(operator.channel(&scene.cluster.master));
+            client.daily_usage(request).await
+        });
+        let rows = usage.unwrap().into_inner().rows;
+        let [dataset, a, b] = ["", "/a/home", "/b/home"].map(|it| {
+            let own = rows
+                .iter()
+                .filter(|row| row.path == format!("/owner/homes{it}"));
+            own.filter_map(|row| row.traffic).sum::<v1::Traffic>()
+        });
+        b.gets > 0 && b.lists > 0 && (dataset.gets, a.gets, a.lists) == (0, 0, 0)
     });
 }
