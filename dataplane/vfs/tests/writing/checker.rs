@@ -294,6 +294,7 @@ mod tests {
             text: text.to_owned(),
             open_for: Duration::ZERO,
             syncs: false,
+            moves: false,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::{
     checker::{Files, Outcome},
-    program::{COUNTER, Call, File, LOG},
+    program::{COUNTER, Call, File, LOG, MOVED},
     replaced_directories::ReplacedDirectories,
 };
 use async_trait::async_trait;
@@ -127,10 +127,16 @@ impl Kernel {
                     text,
                     open_for,
                     syncs,
+                    moves,
                 } => {
                     let (_, writer) = self
                         .open(&self.place(top, file).await?, Start::Empty)
                         .await?;
+                    if *moves && writer.write(0, text.as_bytes()).await.is_ok() {
+                        let [from, to] = MOVED.map(|dir| (top, name(dir)));
+                        // The other node may have taken either name.
+                        let _ = self.rename(from, to).await;
+                    }
                     return Ok(closed(write(writer, text, *open_for, *syncs).await));
                 }
                 Call::Count => return self.count(top).await,

@@ -107,6 +107,8 @@ pub(crate) enum Call {
         /// How long it stays open before the text is written.
         open_for: Duration,
         syncs: bool,
+        /// Its directory gets the other name of [`MOVED`] between two writes.
+        moves: bool,
     },
     Read(File),
     /// Reads the file on the other node.
@@ -170,6 +172,7 @@ impl Round {
                         2 => threads.extend(rivals(rng, mode)),
                         4 => threads.extend(loggers(rng)),
                         6 => threads.extend(movers(rng)),
+                        7 => threads.extend(chasers()),
                         _ => {}
                     }
                     threads
@@ -240,32 +243,59 @@ fn loggers(rng: &mut Rng) -> [Thread; 3] {
     ]
 }
 
+/// The two names of the directory of [`movers`] and [`chasers`].
+pub(crate) const MOVED: [&str; 2] = ["here", "there"];
+
 /// One node writes files in a directory and renames it, and the other one renames it back.
 fn movers(rng: &mut Rng) -> [Thread; 3] {
+    let [here, there] = MOVED;
     let mut moment = || Duration::from_millis(rng.u64(..300));
-    let mut writes = vec![(Duration::ZERO, Call::MakeDir("here"))];
+    let mut writes = vec![(Duration::ZERO, Call::MakeDir(here))];
     for turn in 0..4 {
         let write = Call::Write {
             file: File {
-                dir: Some("here"),
+                dir: Some(here),
                 name: format!("{OWN}.{turn}"),
             },
             text: format!("m.{turn:03}"),
             open_for: moment(),
             syncs: false,
+            moves: false,
         };
         writes.push((Duration::ZERO, write));
     }
     // The target exists, so the other node can start its rename during this one.
     let away = [(); 4].map(|()| {
         [
-            (moment(), Call::MakeDir("there")),
-            (Duration::ZERO, Call::RenameDir("here", "there")),
+            (moment(), Call::MakeDir(there)),
+            (Duration::ZERO, Call::RenameDir(here, there)),
         ]
     });
     // Tried so often that it follows at once.
-    let back = (Duration::from_millis(20), Call::RenameDir("there", "here"));
+    let back = (Duration::from_millis(20), Call::RenameDir(there, here));
     [(0, writes), (0, away.concat()), (1, vec![back; 32])].map(|(node, calls)| Thread {
+        caller: Caller::Node(node),
+        calls,
+    })
+}
+
+/// As with [`movers`], but the writer renames the directory of its open file itself, so its `close` follows at once.
+fn chasers() -> [Thread; 2] {
+    let [here, there] = MOVED;
+    let write = |turn: usize| Call::Write {
+        file: File {
+            dir: Some(here),
+            name: format!("{OWN}.{turn}"),
+        },
+        text: format!("c.{turn:03}"),
+        open_for: Duration::ZERO,
+        syncs: false,
+        moves: turn > 0,
+    };
+    let calls = (0..3).flat_map(|turn| [Call::MakeDir(MOVED[turn.min(1)]), write(turn)]);
+    let away = calls.map(|call| (Duration::ZERO, call)).collect();
+    let back = (Duration::from_millis(50), Call::RenameDir(there, here));
+    [(0, away), (1, vec![back; 32])].map(|(node, calls)| Thread {
         caller: Caller::Node(node),
         calls,
     })
@@ -364,6 +394,7 @@ impl Author {
             },
             open_for: self.pause().min(Duration::from_millis(50)),
             syncs: self.rng.u8(..8) == 0,
+            moves: false,
         }
     }
 

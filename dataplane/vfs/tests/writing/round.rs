@@ -3,7 +3,7 @@
 use crate::{
     checker::{self, Event, Files, Outcome},
     cluster::{Cluster, Node},
-    program::{Call, Caller, DIRECTORIES, Mode, Round, Thread, Victim},
+    program::{Call, Caller, DIRECTORIES, MOVED, Mode, Round, Thread, Victim},
     store::Store,
 };
 use forebay_client::master::LONG_LIMIT;
@@ -58,6 +58,10 @@ pub(crate) async fn run(round: Round) -> Vec<String> {
 async fn check(run: &Run) -> Vec<String> {
     let programs = 0..run.round.programs.len();
     join_all(programs.clone().map(|it| run.prepare(top_of(it)))).await;
+    // A rename of one node has to last until that of the other one has begun.
+    let slow_down =
+        |program| MOVED.map(|dir| run.store.slow_down(&format!("{}/{dir}/", top_of(program))));
+    let _slow: Vec<_> = programs.clone().map(slow_down).collect();
     let histories = run.run_programs().await;
     let judge = |rules: Rules| {
         let broken = histories

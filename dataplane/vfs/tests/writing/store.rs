@@ -55,6 +55,12 @@ impl Store {
         }
     }
 
+    /// Slows the uploads and copies below a prefix down, until the result is dropped.
+    pub(crate) fn slow_down(&self, prefix: &str) -> impl Sized + use<> {
+        let delay = Fault::new(Effect::Delay(Duration::from_millis(200)));
+        self.server.inject(delay.on(Op::Put).below(prefix))
+    }
+
     /// Delays and fails requests until it is dropped.
     pub(crate) async fn misbehave(&self, seed: u64) {
         let mut rng = Rng::with_seed(seed);
