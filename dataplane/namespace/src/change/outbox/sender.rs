@@ -17,7 +17,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     time::Duration,
 };
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// Requests of a mount that are under way.
 const PARALLEL: usize = 64;
@@ -25,6 +25,8 @@ const PARALLEL: usize = 64;
 const INTERVAL: Duration = Duration::from_millis(100);
 /// … but for at most one part in this many of the time.
 const PLANNING_SHARE: u32 = 10;
+/// Answers are recorded at multiples of this time, so that they share their commits.
+const BEAT_NS: i64 = 25_000_000;
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(15));
 /// How long another worker may take to offer its copy of a content that is out of reach.
 const TAKEOVER: Duration = Duration::from_secs(45);
@@ -108,11 +110,13 @@ impl Outbox {
                 () = self.woken.notified() => has_news = true,
             }
             for (&mount, lane) in &mut lanes {
+                let has_backlog = lane.due.len() + lane.running.len() > PARALLEL;
                 while let Some((key, revision)) = lane.next() {
                     let failing = lane.failed.get(&key).map(|it| it.first.elapsed());
                     running.push(async move {
                         let key = (mount, key);
-                        let sent = self.send(&key, revision, failing.unwrap_or_default()).await;
+                        let failing = failing.unwrap_or_default();
+                        let sent = self.send(&key, revision, failing, has_backlog).await;
                         (mount, key.1, revision, sent.is_err())
                     });
                 }
@@ -201,8 +205,14 @@ impl Outbox {
         Ok(self.meta.outbox_row(key.0, &key.1)?)
     }
 
-    /// `failing`: for how long its requests have failed.
-    async fn send(&self, key: &Key, revision: u64, failing: Duration) -> Result<()> {
+    /// `failing`: for how long its requests have failed. `has_backlog`: other rows wait for its end.
+    async fn send(
+        &self,
+        key: &Key,
+        revision: u64,
+        failing: Duration,
+        has_backlog: bool,
+    ) -> Result<()> {
         let begun = self.begin(key, revision).await?;
         let Some((sent, row)) = begun.and_then(|mut row| Some((row.sent.take()?, row))) else {
             self.state.lock().unanswered.remove(key);
@@ -212,6 +222,10 @@ impl Outbox {
             Ok(step) => (step, Ok(())),
             Err(error) => (self.step_after(key.0, &error, failing), Err(error)),
         };
+        if !has_backlog && self.state.lock().urgent.is_empty() {
+            let rest_ns = BEAT_NS - self.journal.now_ns().rem_euclid(BEAT_NS);
+            sleep(Duration::from_nanos(rest_ns.unsigned_abs())).await;
+        }
         let key_text = key.1.escape_ascii();
         let surprise = match &step {
             OutboxStep::Overtaken { .. } => Some(OVERTAKEN),
