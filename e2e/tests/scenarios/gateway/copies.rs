@@ -45,8 +45,7 @@ fn a_bucket_copies_objects_and_parts_by_itself() {
 
 #[test]
 fn a_bucket_of_two_letters_is_a_source() {
-    let gateway = Gateway::on_bucket(&[]);
-    gateway.store.put("db/a b", b"content");
+    let gateway = Gateway::with_objects(&[("db/a b", b"content")], &[]);
     for (from, to) in [("db/a%20b", "db/one"), ("/db/a+b", "db/two")] {
         gateway.copy(from, to).send().ok();
         gateway.store.assert_has(to, b"content");

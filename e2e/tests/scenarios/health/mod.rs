@@ -9,6 +9,7 @@ use bed::Bed;
 use forebay_proto::v1::{BackupDue, ChangedRequest, Limits};
 use forebay_testkit::{
     http::get,
+    process::Local,
     s3::{Effect, Fault, Op},
 };
 use serde_json::Value;
@@ -307,20 +308,26 @@ fn hold_an_upload(bed: &mut Bed) -> Repair {
         .world
         .server
         .inject(Fault::new(Effect::Hold).on(Op::Put));
-    fs::write(bed.at("file"), "content").unwrap();
-    an_hour_later(bed);
-    Box::new(move |_| fault.lift())
-}
-
-fn an_hour_later(bed: &mut Bed) {
-    let master = bed.kill("master", |_| true);
-    let keys = bed.world.credentials.clone();
-    bed.restart_as(&master, |it| {
-        it.with_clock("+1h")
-            .unwrap()
-            .env("AWS_ACCESS_KEY_ID", &keys.access_key)
-            .env("AWS_SECRET_ACCESS_KEY", &keys.secret_key)
-    });
+    let config = fs::read_to_string(&bed.cluster.role("fuse").next().unwrap().config);
+    let config: toml::Table = config.unwrap().parse().unwrap();
+    let at = bed.dir("earlier");
+    fs::create_dir(&at).unwrap();
+    let an_hour_ago = bed
+        .command("fuse")
+        .arg("--config=/dev/null")
+        .env("FOREBAY_MOUNT_POINT", at.to_str().unwrap())
+        .env(
+            "FOREBAY_WORKER_SOCKET",
+            config["worker_socket"].as_str().unwrap(),
+        )
+        .env("FOREBAY_WRITABLE", "true")
+        .with_clock("-1h");
+    let host = Local::configured(an_hour_ago.unwrap(), &at).unwrap();
+    fs::write(at.join("file"), "content").unwrap();
+    Box::new(move |_| {
+        fault.lift();
+        drop(host);
+    })
 }
 
 /// Plays the operator.
@@ -353,7 +360,12 @@ fn flip_a_bit(bed: &mut Bed) -> Repair {
     let file = fs::File::options().write(true).open(cached.path());
     file.unwrap().write_all(&[1]).unwrap();
     bed.restart_as(&worker, |it| it.env("FOREBAY_SCRUB__INTERVAL_SECONDS", "1"));
-    Box::new(an_hour_later)
+    Box::new(|bed| {
+        let master = bed.kill("master", |_| true);
+        bed.restart_as(&master, |it| it.with_clock("+1h").unwrap());
+        // It has the worker's figures again.
+        bed.await_at("report", "1 corrupt pages", true);
+    })
 }
 
 fn hold_a_read(bed: &mut Bed) -> Repair {
