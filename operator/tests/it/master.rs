@@ -36,7 +36,8 @@ pub(crate) fn master(dir: &Path, toml: &str, key: &[u8], at: u16, pass: &Pass) -
     start(dir, toml, key, &[at], 1, pass)
 }
 
-/// Starts master `id`. `ports`: those of all masters, in the order of their ids.
+/// Starts master `id`. `ports`: those of all masters, in the order of their ids. The file `http` in `dir` gets the address of its
+/// metrics.
 pub(crate) fn start(
     dir: &Path,
     toml: &str,
@@ -49,8 +50,9 @@ pub(crate) fn start(
         .zip(ports)
         .map(|(id, port)| format!("{{id={id},address=\"127.0.0.1:{port}\"}}"))
         .collect();
-    let at = ports[id - 1];
+    let (at, http) = (ports[id - 1], format!("127.0.0.1:{}", port()));
     std::fs::create_dir_all(dir).unwrap();
+    std::fs::write(dir.join("http"), &http).unwrap();
     std::fs::write(dir.join("master.toml"), toml).unwrap();
     std::fs::write(dir.join("key"), key).unwrap();
     Process::start(
@@ -62,7 +64,7 @@ pub(crate) fn start(
             .env("FOREBAY_ID", id.to_string())
             .env("FOREBAY_DATA_DIR", dir.join("data"))
             .env("FOREBAY_LISTEN", format!("127.0.0.1:{at}"))
-            .env("FOREBAY_HTTP", format!("127.0.0.1:{}", port()))
+            .env("FOREBAY_HTTP", http)
             .env("FOREBAY_SEAL_KEY", dir.join("key"))
             .env("FOREBAY_PEERS", format!("[{}]", peers.join(","))),
     )

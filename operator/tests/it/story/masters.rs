@@ -5,12 +5,13 @@ use crate::{api_server::ApiServer, master, process::port};
 use forebay_crds::CacheCluster;
 use forebay_operator::Settings;
 use forebay_service::Shutdown;
+use forebay_testkit::http::get;
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod, ResourceQuota, Secret},
 };
 use kube::Api;
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 /// From one master to three and back: the quorum follows, and pods go last. The node of the first may leave only meanwhile.
 #[tokio::test(flavor = "multi_thread")]
@@ -56,6 +57,10 @@ async fn masters_come_and_go() {
         }
     };
     until(&clusters, "demo", "tied to n1", is_removable(false)).await;
+    server.apply("apiVersion: v1\nkind: Node\nmetadata: {name: n2}\nspec: {unschedulable: true}\n");
+    let is_complete = r#"--for=jsonpath={.status.drains[?(@.node=="n2")].complete}=true"#;
+    server.kubectl(&["wait", "cachecluster/demo", is_complete]);
+    backups_are_announced(&server).await;
     let scale = |replicas: u32| {
         let patch = format!(r#"{{"spec": {{"masters": {{"replicas": {replicas}}}}}}}"#);
         server.kubectl(&[
@@ -86,6 +91,23 @@ async fn masters_come_and_go() {
     until(&sets, "demo-master", "one", replicas(1)).await;
     until(&clusters, "demo", "one that serves", ready(1)).await;
     shutdown.finish().await;
+}
+
+/// The leader learns of a backup that cannot even start, so that it can list it as late.
+async fn backups_are_announced(server: &ApiServer) {
+    let backup = r#"{"schedule": {"cron": "0 * * * *"}, "uri": "s3://b", "auth": {"secretRef": {"name": "none"}}}"#;
+    let patch = format!(r#"{{"spec": {{"masters": {{"backup": {backup}}}}}}}"#);
+    server.kubectl(&["patch", "cachecluster/demo", "--type=merge", "-p", &patch]);
+    let http = std::fs::read_to_string(server.dir.path().join("master-1/http")).unwrap();
+    let is_told = || get(&http, "/metrics").is_some_and(|(_, all)| all.contains("SetBackupDue"));
+    let told = async {
+        while !is_told() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_mins(1), told)
+        .await
+        .unwrap();
 }
 
 /// Nobody looks at the events of a StatefulSet: that its pods are refused stands in the status of the cluster.
