@@ -14,8 +14,8 @@ use crate::{
 };
 use forebay_meta::{Moved, ObjectCopy, Reply, StoreRename};
 use forebay_proto::v1::Seen;
-use forebay_types::{Access, Attr, Code, FileKind, Ino, Name, Op, RequestId};
-use forebay_ufs::{Copied, MAX_RENAMED, NewDirectory};
+use forebay_types::{Access, Attr, Code, FileKind, FileRef, Ino, Name, Op, RequestId};
+use forebay_ufs::{Copied, MAX_RENAMED, NewDirectory, has_same_bytes};
 use std::sync::Arc;
 
 /// Attempts to change a file that others change at the same time.
@@ -268,8 +268,11 @@ impl WriteThrough {
                 return Ok(None);
             }
             let replaced = self.file(to.0, to.1)?;
-            if let Some(replaced) = &replaced {
-                require_seen(&self.meta, replaced, origin.seen)?;
+            if let Some(replaced) = &replaced
+                && let Err(unseen) = require_seen(&self.meta, replaced, origin.seen)
+                && !(origin.is_repeated && self.may_be_copy(replaced, &file).await?)
+            {
+                return Err(unseen);
             }
             require_seen(&self.meta, &file, origin.seen_source)?;
             let replaces = replaced.map(|file| file.fingerprint);
@@ -292,6 +295,17 @@ impl WriteThrough {
             }
         }
         Err(contended(from.1))
+    }
+
+    /// Whether an earlier attempt to rename `source` may have made `target`. If either has changed since, the condition of
+    /// the next attempt fails.
+    async fn may_be_copy(&self, target: &FileRef, source: &FileRef) -> Result<bool> {
+        let store = &*self.mounts.store(source.mount)?;
+        let [one, other] = [target, source].map(|it| (store, &it.key[..], &it.fingerprint));
+        match has_same_bytes(one, other).await {
+            Err(error) if matches!(error.code, Code::NotFound | Code::Stale) => Ok(true),
+            are_same => Ok(are_same?),
+        }
     }
 
     async fn rename_directory(

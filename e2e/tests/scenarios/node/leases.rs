@@ -246,3 +246,27 @@ fn the_old_checkpoint_stays_until_the_store_has_the_new_one_or_refuses_it() {
     there.end();
     node.await_object("step3", b"saved");
 }
+
+#[test]
+fn the_next_leader_finishes_a_rename_over_a_file_that_was_read() {
+    let node = Node::in_cluster(3, 1);
+    node.world.put_bytes("x/new", b"second");
+    node.world.put_bytes("x/old", b"first");
+    let mut program = Program::start(&writable_volume(&node, "through"));
+    node.await_workers();
+    program.run("assert open('old').read() == 'first'");
+    let deletion = Fault::new(Effect::Hold).on(Op::Delete).below("x/new");
+    let deletion = node.world.server.inject(deletion.times(1));
+    program.send("os.rename('new', 'old')");
+    assert!(deletion.wait_for_hits(1, PATIENCE));
+    let leader = Pid::from_raw(node.leader().pid.cast_signed()).unwrap();
+    node.process.signal(Signal::STOP);
+    kill_process(leader, Signal::KILL).unwrap();
+    // The next leader finds the copy before the call is repeated.
+    run(&node.master.addresses().to_string(), "fs sync /ns/x");
+    node.process.signal(Signal::CONT);
+    assert_eq!(program.answer().unwrap(), "ok");
+    program.run("assert os.listdir() == ['old'] and open('old').read() == 'second'");
+    assert_eq!(node.object("new"), None);
+    program.end();
+}
