@@ -322,7 +322,7 @@ impl ClusterController {
         let is_due = plan.backup_due.is_some_and(|at| at <= clock::now());
         self.metrics
             .backup_due(Key::of(cluster).to_string(), is_due);
-        *masters.backup_due_s.lock() = Some(plan.backup_due.map_or(0, |at| at.as_second()));
+        *masters.backup_due_s.lock() = Some(plan.backup_due.map_or(0, Timestamp::as_second));
         if let Some(task) = &plan.task {
             self.monitor.start(masters, task.clone());
         }
