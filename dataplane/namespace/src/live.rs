@@ -1,6 +1,6 @@
 //! Tells clients which files are live, and which of their versions continue each other (`docs/internals/writing.md`).
 
-use crate::error::Result;
+use crate::{error::Result, tree::awaited_key};
 use forebay_meta::Meta;
 use forebay_types::{FileRef, Ino, LiveFiles, MountId, Op};
 use quick_cache::sync::Cache;
@@ -27,9 +27,12 @@ impl Live {
 
     /// The value of [`FileRef::live`].
     pub(crate) fn of(&self, meta: &Meta, file: &FileRef) -> Option<Ino> {
-        self.files(meta, file.mount)?
-            .contains(&file.key)
-            .then(|| first(meta, file.id.ino).unwrap_or(file.id.ino))
+        let files = self.files(meta, file.mount)?;
+        let ino = file.id.ino;
+        let awaited = awaited_key(meta, ino).ok().flatten();
+        files
+            .contains(awaited.as_deref().unwrap_or(&file.key))
+            .then(|| first(meta, ino).unwrap_or(ino))
     }
 }
 

@@ -383,11 +383,8 @@ impl Namespace {
     /// it has the key of the file's name, wherever the bytes are.
     pub fn file_to_write(&self, ino: Ino, open: bool) -> Result<FileRef> {
         let mut file = self.file(ino, open)?;
-        if self.meta.is_elsewhere(ino)?
-            && let Some((dir, name)) = self.meta.parent(ino)?
-            && let Some(dir) = self.meta.dir_state(dir)?
-        {
-            file.key = [&dir.prefix, name.as_bytes()].concat().into();
+        if let Some(key) = awaited_key(&self.meta, ino)? {
+            file.key = key.into();
             self.sign([&mut file]);
         }
         if !open {
@@ -461,6 +458,17 @@ impl Namespace {
             Some(FileKind::File) | None => unknown(ino),
         })
     }
+}
+
+/// The key of a file's name, while the store has yet to get it there.
+pub(crate) fn awaited_key(meta: &Meta, ino: Ino) -> Result<Option<Vec<u8>>> {
+    if meta.is_elsewhere(ino)?
+        && let Some((dir, name)) = meta.parent(ino)?
+        && let Some(dir) = meta.dir_state(dir)?
+    {
+        return Ok(Some([&dir.prefix, name.as_bytes()].concat()));
+    }
+    Ok(None)
 }
 
 pub fn unknown(ino: Ino) -> Error {

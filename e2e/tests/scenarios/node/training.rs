@@ -1,6 +1,7 @@
 //! Links and logs of training jobs on two nodes.
 
 use super::{program::Program, writing::volume_at, *};
+use forebay_testkit::s3::{Effect, Fault, Op};
 use std::{
     fs::File,
     io::{ErrorKind, Read as _},
@@ -62,11 +63,16 @@ fn one_of_two_nodes_gets_a_name_by_a_link() {
 fn follow_a_log(mode: &str, may_both_write: bool) {
     let (node, [here, there]) = start(mode, ("live", "*.log"), may_both_write);
     let mut trainer = Program::start(&here);
+    // The reader comes while only workers have the file.
+    let upload = node
+        .world
+        .server
+        .inject(Fault::new(Effect::Hold).on(Op::Put));
     trainer.run("import os; log, other = [open(name, 'wb', 0) for name in ('a.log', 'other')]; other.write(b'x'); log.write(b'1')");
-    eventually("the open log is uploaded", LONG, || {
-        node.object("a.log").is_some() && there.join("a.log").exists()
-    });
+    eventually("the open log shows", LONG, || there.join("a.log").exists());
     let (mut log, mut seen) = (File::open(there.join("a.log")).unwrap(), String::new());
+    upload.lift();
+    eventually("it is uploaded", LONG, || node.object("a.log").is_some());
     trainer.run(
         "log.write(b'2'); log.close(); log = open('a.log', 'r+b', 0); log.seek(2); log.write(b'3')",
     );
