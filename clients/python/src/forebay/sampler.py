@@ -9,6 +9,7 @@ from typing import Any, cast
 from .claims import StrPath
 from .position import Position, StatefulIterator, position_of
 from .sender import MAX_AHEAD, Sender
+from .skipping import callers, skipping_call
 
 
 class PrefetchSampler[T]:
@@ -82,8 +83,13 @@ class PrefetchSampler[T]:
         window: deque[tuple[T, int]] = deque()
         files = 0
         unsent: list[str] = []
+        skipping = skipping_call()
         try:
             for item in items:
+                if skipping and skipping in callers():
+                    yield item
+                    continue
+                skipping = None
                 paths = self._paths_of(item)
                 window.append((item, len(paths)))
                 files += len(paths)

@@ -4,6 +4,7 @@ import logging
 import multiprocessing
 import os
 import tempfile
+import threading
 import traceback
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -119,6 +120,13 @@ def simulate_mount(
 
     homes.locate = locate
     hints.ahead = ahead
+
+
+def await_hints() -> None:
+    """Returns when the samplers of this process have sent their hints."""
+    for thread in threading.enumerate():
+        if thread.name == "forebay-ahead":
+            thread.join()
 
 
 def steps_of(batches: Iterable[list[list[int]]]) -> list[list[int]]:

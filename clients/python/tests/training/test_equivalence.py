@@ -3,7 +3,6 @@
 import random
 import subprocess
 import sys
-import threading
 from collections import Counter
 from dataclasses import dataclass
 
@@ -228,17 +227,11 @@ def iterate_alone(rank, case):
     sampler = sampler_of(rank, case)
     if rank.number != 2:
         return None
-    for thread in hint_threads():
-        thread.join()
+    jobs.await_hints()
     rank.hinted.clear()
     indices = list(sampler)
-    for thread in hint_threads():
-        thread.join()
+    jobs.await_hints()
     return indices, rank.hinted
-
-
-def hint_threads():
-    return [thread for thread in threading.enumerate() if thread.name == "forebay-ahead"]
 
 
 def test_a_rank_iterates_without_the_others_and_hints_its_own_files(job):

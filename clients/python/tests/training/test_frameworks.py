@@ -130,9 +130,19 @@ def test_accelerate_gathers_each_sample_once(job, shuffle, options):
 
 def skipped_by_accelerate(rank):
     accelerator, loader = prepare(loader_of(rank))
-    return [batch.tolist() for batch in accelerator.skip_first_batches(loader, 5)]
+    jobs.await_hints()
+    rank.hinted.clear()
+    batches = [batch.tolist() for batch in accelerator.skip_first_batches(loader, 5)]
+    jobs.await_hints()
+    return batches, rank.hinted
 
 
-def test_accelerate_skips_the_finished_steps(job):
+def test_accelerate_skips_the_finished_steps_without_hints(job):
     expected = steps_of(pytorch_batches(SIZE, RANKS, BATCH))
-    assert steps_of(job.call(skipped_by_accelerate))[:-1] == expected[5:-1]
+    batches, hinted = zip(*job.call(skipped_by_accelerate), strict=True)
+    assert steps_of(batches)[:-1] == expected[5:-1]
+    for own, paths in zip(batches, hinted, strict=True):
+        # The first batch is drawn with the skipped ones, and the last may be padded.
+        later = [f"/data/{index}" for batch in own[1:] for index in batch]
+        assert paths == later[: len(paths)]
+        assert len(paths) > len(later) - BATCH

@@ -1,10 +1,12 @@
-"""A `StatefulDataLoader` resumes with `PrefetchSampler` as it does without."""
+"""A `StatefulDataLoader` resumes with hints as it does without, and skipped samples get none."""
 
 import itertools
 import pickle
 
 import pytest
 import torch
+from jobs import await_hints
+from torch.utils import data
 from torchdata.stateful_dataloader import StatefulDataLoader
 from torchdata.stateful_dataloader.sampler import (
     BatchSampler,
@@ -13,6 +15,7 @@ from torchdata.stateful_dataloader.sampler import (
 )
 
 from forebay import PrefetchSampler, hints
+from forebay.torch import DistributedSampler
 
 SAMPLES = range(100)
 PATHS = [f"/files/{index}" for index in SAMPLES]
@@ -78,3 +81,43 @@ def test_a_resumed_loader_yields_the_same_batches(monkeypatch, kind, workers, st
     expected = train(kind, lambda sampler: sampler, steps, workers)
     hinted = train(kind, lambda sampler: PrefetchSampler(sampler, PATHS, 32), steps, workers)
     assert hinted == expected
+
+
+def loader_of(kind, workers):
+    plain = data.DistributedSampler(SAMPLES, 1, 0)
+    if kind == "batches":
+        batches = PrefetchSampler(data.BatchSampler(plain, BATCH_SIZE, drop_last=False), PATHS)
+        return StatefulDataLoader(SAMPLES, batch_sampler=batches, num_workers=workers)
+    sampler = {
+        "plain": plain,
+        "indices": PrefetchSampler(plain, PATHS),
+        "distributed": DistributedSampler(SAMPLES, 1, 0, paths=PATHS, batch_size=BATCH_SIZE),
+    }[kind]
+    return StatefulDataLoader(SAMPLES, BATCH_SIZE, sampler=sampler, num_workers=workers)
+
+
+@pytest.mark.parametrize("workers", [0, 1])
+@pytest.mark.parametrize(
+    ("saved_by", "kind", "first_hint"),
+    [
+        ("indices", "indices", 70),
+        ("distributed", "distributed", 70),
+        ("plain", "distributed", 70),
+        # The loader draws its first batch in the call that skips.
+        ("batches", "batches", 80),
+    ],
+)
+def test_skipped_samples_get_no_hints(monkeypatch, saved_by, kind, first_hint, workers):
+    hinted = []
+    monkeypatch.setattr(hints, "ahead", lambda paths, **_: hinted.extend(paths) or len(paths))
+    order = list(data.DistributedSampler(SAMPLES, 1, 0))
+    stopped = loader_of(saved_by, workers)
+    assert len(list(itertools.islice(stopped, 7))) == 7
+    loader = loader_of(kind, workers)
+    loader.load_state_dict(stopped.state_dict())
+    for first_read, first_hinted in (70, first_hint), (0, 0):
+        await_hints()
+        hinted.clear()
+        assert [index for batch in loader for index in batch.tolist()] == order[first_read:]
+        await_hints()
+        assert hinted == [PATHS[index] for index in order[first_hinted:]]

@@ -5,8 +5,9 @@ cover one Nth of the samples. They offer no way to opt out, and neither call nor
 when they wrap it. So the sampler has to look at who is calling.
 """
 
-import inspect
 import sys
+
+from ..skipping import callers
 
 _MODULE = "accelerate.data_loader"
 _SHARDING_CLASSES = "BatchSamplerShard", "DataLoaderDispatcher"
@@ -18,8 +19,7 @@ def caller_shards() -> bool:
     if module is None:
         return False
     classes = tuple(getattr(module, name) for name in _SHARDING_CLASSES if hasattr(module, name))
-    frame = inspect.currentframe()
-    while frame := frame and frame.f_back:
-        if frame.f_globals is vars(module) and isinstance(frame.f_locals.get("self"), classes):
-            return True
-    return False
+    return any(
+        frame.f_globals is vars(module) and isinstance(frame.f_locals.get("self"), classes)
+        for frame in callers()
+    )
