@@ -1,4 +1,4 @@
-"""Runs the steps that always run, and the suites that changed paths concern while time is left."""
+"""Runs the steps that always run, and the suites that changes make due while time is left."""
 
 import argparse
 import json
@@ -48,44 +48,53 @@ def git(*args: str) -> list[str]:
 
 
 def changed_since(commit: str) -> list[str]:
-    """All paths, if this clone lacks the commit."""
+    """The changed files, the latest change first. All files, if this clone lacks the commit."""
+    names = ("--name-only", "--no-renames")
     try:
-        return git("diff", "--name-only", "--no-renames", commit, "--")
+        changed = git("diff", *names, commit, "--")
     except subprocess.CalledProcessError:
         return git("ls-files")
+    uncommitted = git("diff", *names, "HEAD", "--")
+    committed = git("log", *names, "--format=", f"{commit}..HEAD", "--")
+    rank = {file: at for at, file in enumerate(dict.fromkeys(uncommitted + committed))}
+    return sorted(changed, key=lambda file: rank.get(file, len(rank)))
 
 
 def read_history(file: Path) -> dict[str, str]:
-    """The commit at which each step has last passed on this machine, the latest one last."""
+    """The commit at which each suite has last passed on this machine."""
     try:
         return dict(json.loads(file.read_text()))
     except OSError, ValueError:
         return {}
 
 
-def name(title: str, suites: list[plan.Suite]) -> None:
+def due_since(table: plan.Table, base: str, history: dict[str, str]) -> list[str]:
+    """The suites of the changes since `base` that have not passed, the latest change first."""
+    return [
+        suite
+        for suite in table.suites_of(changed_since(base))
+        if suite not in history or suite in table.suites_of(changed_since(history[suite]))
+    ]
+
+
+def name(title: str, suites: list[str]) -> None:
     if suites:
-        print(f"\n{title}:", *(f"  make {suite.step}" for suite in suites), sep="\n")
+        print(f"\n{title}:", *(f"  make {suite}" for suite in suites), sep="\n")
 
 
-def run_concerned(table: plan.Table, args: argparse.Namespace, run: Run) -> None:
+def run_due(table: plan.Table, args: argparse.Namespace, run: Run) -> None:
     history = read_history(args.history)
-
-    def is_due(suite: plan.Suite) -> bool:
-        return suite.is_concerned(changed_since(args.base or history.get(suite.step, args.release)))
-
-    due = plan.in_turn(filter(is_due, table.suites), list(history))
+    due = due_since(table, args.base or args.release, {} if args.base else history)
+    budget = table.budget_minutes if args.minutes is None else args.minutes
     if args.list:
-        name("Concerned, in this order", due)
+        name("Due, in this order", due)
     elif all(map(run.passes, table.always)):
-        for suite in plan.within(due, lambda: args.minutes - run.elapsed() / 60):
-            if run.passes(suite.step):
-                history.pop(suite.step, None)
-                history[suite.step] = git("rev-parse", "HEAD")[0]
+        for suite in table.within(due, lambda: budget - run.elapsed() / 60):
+            if run.passes(suite):
+                history[suite] = git("rev-parse", "HEAD")[0]
                 args.history.write_text(json.dumps(history))
-        name("Left out, because no change concerns them", [s for s in table.suites if s not in due])
-        late = [suite for suite in due if suite.step not in run.seconds]
-        name(f"Left out, because they do not fit into {args.minutes} minutes", late)
+        late = [suite for suite in due if suite not in run.seconds]
+        name(f"Due, but left out, because they do not fit into {budget} minutes", late)
 
 
 def main() -> int:
@@ -95,15 +104,15 @@ def main() -> int:
     which.add_argument("--history", type=Path, help="file with the last pass of each suite")
     parser.add_argument("--release", default="", help="the base of suites that never passed here")
     parser.add_argument("--base", help="compare with this commit instead of the last passes")
-    parser.add_argument("--minutes", type=int, default=55, help="the budget (default: 55)")
-    parser.add_argument("--list", action="store_true", help="only name the concerned suites")
+    parser.add_argument("--minutes", type=int, help="the budget (default: that of the table)")
+    parser.add_argument("--list", action="store_true", help="only name the suites that are due")
     args = parser.parse_args()
     table, run = plan.parse((ROOT / ".ci/suites.toml").read_text()), Run()
     if args.all:
         for step in table.everything():
             run.passes(step)
     else:
-        run_concerned(table, args, run)
+        run_due(table, args, run)
     if run.seconds:
         run.report()
     return 1 if run.failed else 0

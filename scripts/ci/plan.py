@@ -1,50 +1,40 @@
 """Decides which suites run, and in which order."""
 
 import tomllib
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from fnmatch import fnmatchcase
-
-
-@dataclass(frozen=True)
-class Suite:
-    step: str
-    minutes: int
-    paths: Sequence[str]
-    first: bool = False
-    whole: str = ""
-
-    def is_concerned(self, changed: Iterable[str]) -> bool:
-        return any(fnmatchcase(path, pattern) for path in changed for pattern in self.paths)
+from pathlib import PurePosixPath
 
 
 @dataclass(frozen=True)
 class Table:
+    """The content of .ci/suites.toml. A suite is the arguments of make that run it."""
+
     always: list[str]
-    suites: list[Suite]
+    always_minutes: int
+    budget_minutes: int
+    paths: dict[str, list[str]]
+    minutes: dict[str, int]
 
     def everything(self) -> list[str]:
         """The steps of `make test-all`."""
-        return self.always + list(dict.fromkeys(it.whole or it.step for it in self.suites))
+        return [*self.always, *self.minutes]
+
+    def suites_of(self, files: Iterable[str]) -> list[str]:
+        """The suites that changes of the files make due, in the order of the files."""
+        rows = (self.paths.get(nearest(file, self.paths), []) for file in files)
+        return list(dict.fromkeys(suite for row in rows for suite in row))
+
+    def within(self, suites: Iterable[str], minutes_left: Callable[[], float]) -> Iterator[str]:
+        """The suites that fit into the time that is left when their turn comes."""
+        return (suite for suite in suites if self.minutes[suite] <= minutes_left())
 
 
 def parse(text: str) -> Table:
-    table = tomllib.loads(text)
-
-    def expand(paths: list[str]) -> Iterator[str]:
-        for path in paths:
-            yield from table["groups"][path[1:]] if path.startswith("@") else [path]
-
-    suites = [Suite(**row | {"paths": list(expand(row["paths"]))}) for row in table["suites"]]
-    return Table(table["always"], suites)
+    return Table(**tomllib.loads(text))
 
 
-def in_turn(suites: Iterable[Suite], passed: Sequence[str]) -> list[Suite]:
-    """Suites that have waited longest come first. `passed` has steps, the latest one last."""
-    turn = {step: number for number, step in enumerate(passed)}
-    return sorted(suites, key=lambda suite: (not suite.first, turn.get(suite.step, -1)))
-
-
-def within(suites: Iterable[Suite], minutes_left: Callable[[], float]) -> Iterator[Suite]:
-    """The suites that fit into the time that is left when their turn comes."""
-    return (suite for suite in suites if suite.minutes <= minutes_left())
+def nearest(file: str, paths: Iterable[str]) -> str:
+    """The longest of the paths that is the file or contains it, or an empty string."""
+    lineage = {file, *map(str, PurePosixPath(file).parents)}
+    return max(lineage.intersection(paths), key=len, default="")
