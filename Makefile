@@ -2,7 +2,7 @@
 # make test            the Rust tests
 # make t CRATE=master  the tests of one crate; TEST=name selects some of them
 # make checks          lints, links, licences and released interfaces
-# make test-all        every suite; docs/internals/contributing.md lists them
+# make test-all        every suite; docs/internals/suites.md lists them
 # make bench           measure; WHAT=list names the benchmarks
 # make build           the optimized programs; make package and make image pack them
 # Nothing here needs preparation: missing system packages are installed first (scripts/install-deps).
