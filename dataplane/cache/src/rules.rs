@@ -180,17 +180,17 @@ impl Store {
             description.cached_s = now_s;
         }
         description.origin = Some(Box::new(Origin {
-            key: reference.key.to_vec(),
+            key: reference.place().to_vec(),
             fingerprint: reference.fingerprint.clone(),
             cached_s: description.cached_s,
         }));
         description.assess(
             (file.id(), file.mount(), file.size()),
-            Some(&reference.key),
+            Some(reference.place()),
             &rules,
         );
         let is_recorded = state.recorded;
-        let claim = rules.claim(file.mount(), Some(&reference.key));
+        let claim = rules.claim(file.mount(), Some(reference.place()));
         drop((state, rules));
         self.rebook(file, |booking| booking.claim = claim);
         if is_recorded {
@@ -203,7 +203,7 @@ impl Store {
     pub fn share_of(&self, file: &FileRef) -> Share {
         Share {
             mount: file.mount,
-            claim: self.rules.read().claim(file.mount, Some(&file.key)),
+            claim: self.rules.read().claim(file.mount, Some(file.place())),
         }
     }
 
@@ -212,7 +212,7 @@ impl Store {
         let mut description = Description::default();
         description.assess(
             (file.id, file.mount, file.size()),
-            Some(&file.key),
+            Some(file.place()),
             &self.rules.read(),
         );
         description

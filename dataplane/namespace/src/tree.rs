@@ -15,6 +15,7 @@ use crate::{
     reserved::{require_outside_feed, require_renamed},
     stores::check_key,
 };
+use bytes::Bytes;
 use forebay_meta::{DirEntry, Meta, Placed};
 use forebay_seal::reference::Signer;
 use forebay_types::{
@@ -327,12 +328,22 @@ impl Namespace {
             .map(|policy| self.signer.get_or_init(|| Signer::new(&policy.signing_key)));
         for file in files {
             file.live = self.live.of(&self.meta, file);
+            file.path = self.path_of_held(file).unwrap_or_default();
             let Some(signer) = signer else { continue };
             // Workers may still cache files of a mount that is gone, and it may have been isolated.
             let mount = self.meta.mount(file.mount);
             file.is_isolated = mount.is_none_or(|mount| mount.spec.is_isolated());
             signer.sign(file);
         }
+    }
+
+    /// The value of [`FileRef::path`].
+    fn path_of_held(&self, file: &FileRef) -> Option<Bytes> {
+        file.scratch_content()?;
+        let mount = self.meta.mount(file.mount)?;
+        let path = Bytes::from(self.meta.last_path(file.id.ino).ok()??);
+        let within = path.strip_prefix(mount.spec.path.as_bytes())?;
+        Some(path.slice_ref(within))
     }
 
     /// Where the under store gets a new file of a directory.
@@ -425,8 +436,8 @@ impl Namespace {
         };
         let mut genuine = old.clone();
         self.sign([&mut file, &mut genuine]);
-        genuine.live = old.live;
-        Ok((genuine == *old).then_some(file))
+        let is_genuine = genuine.signature == old.signature;
+        Ok(is_genuine.then_some(file))
     }
 
     /// An inode of the tree with its first name.

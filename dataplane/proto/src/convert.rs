@@ -169,6 +169,7 @@ impl From<types::FileRef> for v1::FileRef {
             fingerprint: Some(f.fingerprint.into()),
             is_isolated: f.is_isolated,
             live: f.live.map(|ino| ino.0),
+            path: f.path,
             signature: f.signature,
         }
     }
@@ -196,6 +197,7 @@ impl TryFrom<v1::FileRef> for types::FileRef {
             fingerprint: fp.into(),
             is_isolated: f.is_isolated,
             live: f.live.map(Ino),
+            path: f.path,
             signature: f.signature,
         })
     }

@@ -39,6 +39,8 @@ fn message(file: &FileRef) -> Vec<u8> {
         signature: _,
         // Workers do not read it.
         live: _,
+        // It opens nothing.
+        path: _,
     } = file;
     let fields = (id, mount, key, fingerprint, is_isolated);
     postcard::to_vec(&fields).expect("numbers and texts can be encoded")

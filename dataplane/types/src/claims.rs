@@ -27,11 +27,12 @@ impl Claims {
         self.0.iter()
     }
 
-    /// The claim that has a key.
-    pub fn around(&self, key: &[u8]) -> Option<&Claim> {
+    /// The claim that has a key or [place](crate::FileRef::place).
+    pub fn around(&self, place: &[u8]) -> Option<&Claim> {
         if self.0.is_empty() {
             return None;
         }
+        let key = place.trim_prefix(b"/");
         let mut slashes = (0..key.len()).filter(|at| key[*at] == b'/');
         slashes.find_map(|at| self.0.get(str::from_utf8(&key[..=at]).ok()?))
     }

@@ -56,6 +56,8 @@ pub struct FileRef {
     pub signature: Bytes,
     /// Set for a live file. Of two versions with the same value, the longer one starts with the other. It is not signed.
     pub live: Option<Ino>,
+    /// The path in its mount, with a leading `/`, if the key says only that workers have it. It is not signed.
+    pub path: Bytes,
 }
 
 impl FileRef {
@@ -68,6 +70,7 @@ impl FileRef {
             fingerprint,
             is_isolated: false,
             live: None,
+            path: Bytes::new(),
             signature: Bytes::new(),
         }
     }
@@ -82,9 +85,28 @@ impl FileRef {
         FileRef::new(id, MountId(0), Bytes::new(), fingerprint)
     }
 
+    /// For keeping: slices of a message would keep all of it in memory.
+    pub fn compact(self) -> FileRef {
+        FileRef {
+            key: Bytes::copy_from_slice(&self.key),
+            signature: Bytes::copy_from_slice(&self.signature),
+            path: Bytes::copy_from_slice(&self.path),
+            ..self
+        }
+    }
+
     /// Whether it says where the bytes can be fetched from.
     pub fn is_located(&self) -> bool {
         !self.key.is_empty()
+    }
+
+    /// The key or path by which claims and cache rules find it.
+    pub fn place(&self) -> &Bytes {
+        if self.path.is_empty() {
+            &self.key
+        } else {
+            &self.path
+        }
     }
 
     /// Where a file of a scratch mount is, unless it is empty.

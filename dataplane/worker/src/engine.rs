@@ -344,7 +344,7 @@ impl Engine {
                 leased.signature.note_read(&range);
                 let share = self
                     .sources
-                    .share(leased.file_ref.mount, &leased.file_ref.key);
+                    .share(leased.file_ref.mount, leased.file_ref.place());
                 self.sources.count_read(share, length);
             }
             Ensured::NotCached => self.filler.note_bypass(&leased.file_ref),
@@ -387,7 +387,7 @@ impl Engine {
         let task = AbortOnDropHandle::new(self.disk.spawn(fetching));
         let stopped = |_| Error::new(Code::Unavailable, "the worker is stopping");
         let bytes = task.await.map_err(stopped)??;
-        let share = self.sources.share(file_ref.mount, &file_ref.key);
+        let share = self.sources.share(file_ref.mount, file_ref.place());
         self.sources.count_read(share, length);
         Ok(bytes)
     }

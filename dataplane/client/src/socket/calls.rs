@@ -80,7 +80,7 @@ impl LocalReader for SocketWorker {
     }
 
     fn count_streamed(&self, file: &FileRef, bytes: u64) {
-        let key = (file.mount.0, file.key.clone());
+        let key = (file.mount.0, file.place().clone());
         *self.streamed.lock().entry(key).or_default() += bytes;
         self.has_reused.notify_one();
     }

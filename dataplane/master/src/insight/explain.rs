@@ -72,7 +72,7 @@ pub(crate) async fn explain(term: &LeaderTerm, path: &[u8]) -> Result<Explanatio
         "It is a scratch file, which only the worker that wrote it has; copy it to a store to keep it safe.".to_owned()
     } else if term.namespace.sync().stale_since_ns(file.mount).is_some() {
         "Its store is unreachable, so only cached parts can be read; check the endpoint and the network.".to_owned()
-    } else if settings.treatment(&file.key, file.size()).is_admitted {
+    } else if settings.treatment(file.place(), file.size()).is_admitted {
         advice(file.size(), &places)
     } else {
         "Its rule keeps it out of the cache, so each reader fetches it; remove admit=false to cache it.".to_owned()
@@ -85,7 +85,7 @@ pub(crate) async fn explain(term: &LeaderTerm, path: &[u8]) -> Result<Explanatio
             .and_then(|dir| dir.synced_ns)
             .unwrap_or(0),
         rule: settings
-            .rule(&file.key, file.size())
+            .rule(file.place(), file.size())
             .map_or_default(ToString::to_string),
         places,
         advice,

@@ -129,11 +129,12 @@ impl CacheSettings {
     }
 
     /// The rule that applies to a file.
-    pub fn rule(&self, key: &[u8], size: u64) -> Option<&Rule> {
+    pub fn rule(&self, place: &[u8], size: u64) -> Option<&Rule> {
+        let key = place.trim_prefix(b"/");
         self.rules.first(self.prefix.as_bytes(), key, size)
     }
 
-    /// For the file with this key in the mount's under store.
+    /// For the file with this key or [place](crate::FileRef::place).
     pub fn treatment(&self, key: &[u8], size: u64) -> Treatment {
         let rule = self.rule(key, size);
         let usual = if has_suffix(key, &MAPPED) {

@@ -72,9 +72,8 @@ impl Weighter<Ino, Cached<Attr>> for Weight {
 impl Weighter<Ino, Cached<KnownFile>> for Weight {
     fn weight(&self, _: &Ino, known: &Cached<KnownFile>) -> u64 {
         let file = &known.value.file;
-        TABLE_ROW
-            + 232
-            + (file.key.len() + file.signature.len() + file.fingerprint.etag.len()) as u64
+        let texts = file.key.len() + file.path.len() + file.fingerprint.etag.len();
+        TABLE_ROW + 264 + (texts + file.signature.len()) as u64
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{
     listing::{Leased, Listing},
-    view::{View, compact},
+    view::View,
 };
 use forebay_client::{Error, Result, Voter};
 use forebay_proto::v1;
@@ -115,13 +115,12 @@ impl View {
     /// Keeps a file reference; returns what is kept.
     pub(super) fn put_file(
         &self,
-        mut file: FileRef,
+        file: FileRef,
         dir: Option<Ino>,
         mark: u64,
         asked: Instant,
     ) -> FileRef {
-        file.key = compact(&file.key);
-        file.signature = compact(&file.signature);
+        let file = file.compact();
         self.cache.put_file(mark, file.clone(), dir, asked);
         file
     }

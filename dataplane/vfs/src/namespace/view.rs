@@ -130,7 +130,8 @@ impl View {
 
     fn apply_changes(&self, message: v1::Invalidation) {
         let entries = message.entries.into_iter().filter_map(|entry| {
-            let name = Name::new(compact(&entry.name)).ok()?;
+            // A slice would keep the whole message in memory.
+            let name = Name::new(Bytes::copy_from_slice(&entry.name)).ok()?;
             Some((MetadataChange::Entry(Ino(entry.parent), name), entry.own))
         });
         let inodes = message
@@ -209,9 +210,4 @@ impl View {
         // There may be no receiver.
         let _ = self.invalidations.send(invalidation);
     }
-}
-
-/// A copy that does not keep the message alive which `bytes` is a slice of.
-pub(super) fn compact(bytes: &Bytes) -> Bytes {
-    Bytes::copy_from_slice(bytes)
 }

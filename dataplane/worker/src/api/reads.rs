@@ -118,7 +118,7 @@ impl Reads {
         // Otherwise the node of the reader has a worker, which counts its opens and reads.
         let is_for_program = reach == Reach::Peers && !request.cached_only;
         let id = file.id;
-        let share = engine.sources.share(file.mount, &file.key);
+        let share = engine.sources.share(file.mount, file.place());
         let stream = if request.cached_only {
             let stream = ReadStream::cached(engine, file, range).await;
             stream.map_err(|error| status(error.code, error.message))?

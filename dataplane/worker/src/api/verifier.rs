@@ -45,16 +45,7 @@ impl Verifier {
             if !is_signed(file, &policy.public_key) {
                 return Err(self.refuse(caller, "the masters have not signed its reference"));
             }
-            // Slices of the request would keep all of it in memory.
-            let (key, signature) = (file.key.to_vec().into(), file.signature.to_vec().into());
-            self.verified.insert(
-                FileRef {
-                    key,
-                    signature,
-                    ..file.clone()
-                },
-                (),
-            );
+            self.verified.insert(file.clone().compact(), ());
         }
         if file.is_isolated && !self.is_local(caller) {
             return Err(self.refuse(caller, "its Dataset is isolated"));

@@ -169,7 +169,7 @@ impl Fetch {
                     }
                     match step {
                         Step::Peer(..) => self.sources.count_from_peers(
-                            self.sources.share(self.file.mount, &self.file.key),
+                            self.sources.share(self.file.mount, self.file.place()),
                             bytes.len() as u64,
                         ),
                         Step::Origin => self

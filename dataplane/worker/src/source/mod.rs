@@ -167,7 +167,7 @@ impl Sources {
             self.metrics.bytes_read.inc_by(file.size());
         }
         self.activity
-            .used(file, self.share(file.mount, &file.key), by, || {
+            .used(file, self.share(file.mount, file.place()), by, || {
                 let topology = &self.view().topology;
                 file.is_isolated
                     || topology.workers.len() <= 1
@@ -221,7 +221,7 @@ impl Sources {
         }
         let is_refused = || {
             let settings = view.settings.get(&file.mount);
-            settings.is_some_and(|it| !it.treatment(&file.key, file.size()).is_admitted)
+            settings.is_some_and(|it| !it.treatment(file.place(), file.size()).is_admitted)
         };
         let is_crowded = || {
             self.crowded
@@ -275,7 +275,7 @@ impl Sources {
 
     fn count_from_store(&self, file: &FileRef, bytes: u64) {
         self.metrics.bytes_from_ufs.inc_by(bytes);
-        let share = self.share(file.mount, &file.key);
+        let share = self.share(file.mount, file.place());
         if self.activity.received_from_store(file.id, share, bytes) {
             self.metrics.bytes_missed.inc_by(bytes);
         }

@@ -9,6 +9,7 @@ mod databases;
 mod declined;
 mod deltas;
 mod healing;
+mod held_copies;
 pub(crate) mod in_place;
 mod large_writes;
 mod late_requests;
