@@ -30,8 +30,6 @@ pub(crate) struct FileLocks {
     pub(crate) writers: BTreeSet<u32>,
     /// A task is about to hand it over.
     pub(crate) is_leaving: bool,
-    /// This volume has renamed another file over it.
-    pub(crate) is_replaced: bool,
     used: Instant,
     shared_until: Instant,
 }
@@ -77,7 +75,6 @@ impl FileLocks {
             epoch: None,
             writers: BTreeSet::new(),
             is_leaving: false,
-            is_replaced: false,
             used: now,
             shared_until: now,
         }

@@ -1,6 +1,6 @@
 //! Gives a locked file back to the masters: when another node asks for it, or no program has locked it for a while.
 
-use super::{names::Named, new_directories::probe, shared::Volume, ties::is_version_of};
+use super::{new_directories::probe, shared::Volume, ties::is_version_of};
 use crate::draft::{DraftId, FileLocks, HeldFile, nameless};
 use forebay_client::Result;
 use forebay_types::{Ino, Lock, LockFamily, LockKind, LockedFile};
@@ -88,12 +88,7 @@ impl Volume {
             file.state().writers.clear();
         }
         self.namespace().catch_up().await?;
-        let is_replaced = file.state().is_replaced;
-        let present = if is_replaced {
-            nameless(known.dir, known.serial)
-        } else {
-            self.unless_renamed(known, serial).await?
-        };
+        let present = self.unless_renamed(known, serial).await?;
         self.rename_locks(file, present.clone());
         file.state().share(Instant::now());
         let (locks, epoch) = {
@@ -109,17 +104,6 @@ impl Volume {
         session.set_lock(unlock).await?;
         file.state().may_be_taken = false;
         Ok(())
-    }
-
-    /// Notes that a rename has replaced a file. If the new one came from the store, it would pass for its next version.
-    pub(super) fn note_replaced(&self, file: &Named) {
-        let of_draft = file.draft.as_ref().map(|it| it.serial());
-        let serial = of_draft.or(file.attr.map(|it| it.serial));
-        if let Some((held, serial)) = self.held().ok().zip(serial) {
-            for locked in held.matching(|it| [it.file.serial, it.last.1].contains(&serial)) {
-                locked.state().is_replaced = true;
-            }
-        }
     }
 
     /// Returns `file`, without its name if that no longer leads to it. `serial`: the number that it has now.

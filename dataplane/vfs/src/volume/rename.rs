@@ -116,7 +116,6 @@ impl Volume {
             Result::Ok(renamed)
         });
         let renamed = renamed.await?;
-        self.note_replaced(&replaced);
         if let Some(late) = self.opened_meanwhile(&replaced, (to.0, &to.1)) {
             drop_name(&late).await;
         }

@@ -6,9 +6,10 @@ use forebay_client::Result;
 use forebay_types::{Attr, Ino, Name};
 use std::sync::Arc;
 
-/// Whether a file may be a later version of that with a serial number. One that a comparison has found has no number of its own yet.
+/// Whether a file may be a later version of that with a serial number. One that a comparison has found under this name has
+/// neither a number nor a change time of its own. A rename would have set the time.
 pub(super) fn is_version_of(serial: Ino, found: &Attr) -> bool {
-    [serial, found.ino].contains(&found.serial)
+    found.serial == serial || found.serial == found.ino && found.ctime_ns == found.mtime_ns
 }
 
 impl Volume {

@@ -132,7 +132,7 @@ fn the_holder_of_a_lock_file_that_another_node_has_removed_sees_that() {
 fn a_stored_file_that_is_renamed_over_a_locked_one_is_free() {
     for mode in ["through", "back"] {
         let node = Node::in_cluster(1, 2);
-        for key in ["x/file", "x/next", "x/last"] {
+        for key in ["x/file", "x/next", "x/third", "x/last"] {
             node.world.put_bytes(key, b"stored");
         }
         let [mut one, mut other] = two_programs(&node, mode, &[]);
@@ -140,8 +140,11 @@ fn a_stored_file_that_is_renamed_over_a_locked_one_is_free() {
             "{OPEN}; flock(fd, LOCK_EX); os.rename('next', 'file')"
         ));
         one.run("fd = os.open('file', os.O_RDONLY); flock(fd, LOCK_EX | LOCK_NB)");
-        one.run("os.rename('last', 'file')");
+        one.run("os.rename('third', 'file')");
         other.run(&format!("{OPEN}; flock(fd, LOCK_EX | LOCK_NB)"));
+        one.run(&format!(
+            "os.rename('last', 'file'); {OPEN}; flock(fd, LOCK_EX | LOCK_NB)"
+        ));
         one.end();
         other.end();
     }
