@@ -87,6 +87,8 @@ pub(crate) struct Writable {
     pub(crate) log: Option<(DraftLog, Vec<Left>)>,
     /// The kernel has had another FUSE host.
     pub(crate) is_inherited: bool,
+    /// No program will write. Its readers take part in locks, and have snapshots whatever the options say.
+    pub(crate) is_for_readers: bool,
 }
 
 /// What a name leads to.
@@ -131,7 +133,11 @@ impl<B: Backing> Fs<B> {
         let left_settings = Settings::read(&with.nodes);
         let settings = match left_settings {
             Some(settings) => settings,
-            None => Settings::create(&with.nodes, self.sharing().await?)?,
+            None => {
+                let [has_cluster_locks, has_snapshots] = self.sharing().await?;
+                let sharing = [has_cluster_locks, has_snapshots || with.is_for_readers];
+                Settings::create(&with.nodes, sharing)?
+            }
         };
         let session = LockSession::new(self.namespace().master().clone(), settings.session);
         let (log, left) = with.log.unzip();
