@@ -256,7 +256,8 @@ impl Driver {
         if plan::orphan(id, point, &table()?).is_empty() {
             return Ok(false);
         }
-        let (volume, point) = (id.clone(), point.to_owned());
+        let volume = id.clone();
+        let point = point.to_owned();
         self.alone(id, Reconciler, "orphan", async move |driver: Driver| {
             if driver.store.get(&volume).is_some() {
                 return Ok(());

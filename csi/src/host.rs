@@ -156,7 +156,8 @@ impl Host {
     fn failed(&self, status: Status) -> Error {
         // Only errors of the transport have a source: the host did not respond.
         if std::error::Error::source(&status).is_some() {
-            let (socket, why) = (self.socket.display(), status.message());
+            let socket = self.socket.display();
+            let why = status.message();
             return Error::NoHost(format!("unix:{socket}: {why}"));
         }
         Error::Host(status)

@@ -281,7 +281,8 @@ impl Applier {
     /// Changes a few fields that others own.
     pub(crate) async fn merge(&self, kind: Kind, key: &Key, change: &Value) -> Result<()> {
         self.metrics.write("patch");
-        let (api, params) = (self.api(kind, key), merge_params());
+        let api = self.api(kind, key);
+        let params = merge_params();
         let changed = api.patch(&key.name, &params, &Patch::Merge(change)).await;
         match changed {
             Err(error) if !is_missing(&error) => {

@@ -73,7 +73,8 @@ pub(crate) async fn certified(
         patiently("a Service of the operator gets no certificate", attempt).await
     }
     let (latest, tls) = watch::channel(issue(&authority, service, namespace).await);
-    let (service, namespace) = (service.to_owned(), namespace.to_owned());
+    let service = service.to_owned();
+    let namespace = namespace.to_owned();
     shutdown.spawn(async move {
         loop {
             sleep(RENEWAL).await;
@@ -110,7 +111,8 @@ async fn accept(
         let permit = Arc::clone(&connections).acquire_owned().await;
         match listener.accept().await {
             Ok((stream, _)) => {
-                let (handler, acceptor) = (Arc::clone(&handler), tls.borrow().clone());
+                let handler = Arc::clone(&handler);
+                let acceptor = tls.borrow().clone();
                 let stopping = shutdown.clone();
                 shutdown.spawn_graceful(|_| async move {
                     converse(stream, acceptor, handler, stopping).await;

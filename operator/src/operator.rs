@@ -108,7 +108,8 @@ impl Operator {
         metrics.register(&mut registry);
         let ready = Arc::new(AtomicBool::new(false));
         let readiness: http::Readiness = {
-            let (ready, stopping) = (Arc::clone(&ready), shutdown.clone());
+            let ready = Arc::clone(&ready);
+            let stopping = shutdown.clone();
             Arc::new(move || {
                 if stopping.has_begun() {
                     return Some("stopping".to_owned());

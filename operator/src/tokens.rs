@@ -50,7 +50,8 @@ impl TokenCache {
         wanted: BTreeSet<TokenSpec>,
     ) -> Tokens {
         let mut before = self.issued.lock().remove(uid).unwrap_or_default();
-        let (mut tokens, mut kept) = (Tokens::new(), BTreeMap::new());
+        let mut tokens = Tokens::new();
+        let mut kept = BTreeMap::new();
         for spec in wanted {
             let token = match before.remove(&spec) {
                 Some(token) if clock::now() < token.renew_at => Ok(token),

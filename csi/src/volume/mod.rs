@@ -226,7 +226,10 @@ impl Volume {
     /// Reads the attributes of a volume (`volumeAttributes` of the PersistentVolume). One that is
     /// not known is ignored: a newer operator may write more.
     pub fn parse(id: VolumeId, attributes: HashMap<String, String>) -> Result<Volume, String> {
-        let (mut cluster, mut masters, mut path, mut sub_path) = (None, None, None, None);
+        let mut cluster = None;
+        let mut masters = None;
+        let mut path = None;
+        let mut sub_path = None;
         let writable = Volume::is_writable(&attributes);
         for (key, value) in attributes {
             match key.as_str() {

@@ -274,7 +274,8 @@ mod tests {
 
     #[test]
     fn extents_are_told_apart() {
-        let (gib, size) = (EXTENT_SIZE, 3 * EXTENT_SIZE + 5);
+        let gib = EXTENT_SIZE;
+        let size = 3 * EXTENT_SIZE + 5;
         let odd = HomeExtents::of(size, |at| at / gib % 2 == 1);
         assert_eq!(odd, HomeExtents::Few(0b1010));
         assert!(odd.has(gib) && odd.has(2 * gib - 1) && !odd.has(2 * gib) && odd.has(3 * gib));

@@ -51,7 +51,8 @@ impl Store {
 
     /// The tiers in service that a mount may use.
     pub(crate) fn usable(&self, mount: MountId) -> impl Iterator<Item = &Arc<Tier>> {
-        let (tiers, media) = (self.tiers.iter(), self.media(mount));
+        let tiers = self.tiers.iter();
+        let media = self.media(mount);
         tiers.filter(move |tier| !tier.is_faulty() && media.contains(tier.medium))
     }
 

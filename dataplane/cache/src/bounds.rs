@@ -67,7 +67,8 @@ impl Store {
         {
             return true;
         }
-        let (tier, class) = (Arc::clone(&state.tier), state.class());
+        let tier = Arc::clone(&state.tier);
+        let class = state.class();
         let is_wanted_whole = matches!(
             state.description.treatment.prefetch,
             Prefetch::Whole | Prefetch::AfterHeader
@@ -90,13 +91,15 @@ impl Store {
     /// Whether to copy a file of another worker for a reader: if there is room, a rule wants it, or the policy would keep it.
     /// Otherwise this counts the use.
     pub fn admit_copy(&self, reference: &FileRef) -> bool {
-        let (id, size) = (reference.id, reference.size());
+        let id = reference.id;
+        let size = reference.size();
         let Some(tier) = admission::choose(&self.capacities(self.media(reference.mount)), size)
             .map(|at| &self.tiers[at])
         else {
             return true;
         };
-        let (usage, tenants) = (tier.usage(), self.tenants_of(&self.share_of(reference)));
+        let usage = tier.usage();
+        let tenants = self.tenants_of(&self.share_of(reference));
 
         let order = match tenants
             .iter()

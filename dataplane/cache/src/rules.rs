@@ -128,7 +128,8 @@ impl Description {
         key: Option<&[u8]>,
         rules: &Rules,
     ) {
-        let (default, known) = (CacheSettings::default(), rules.mounts.get(&mount));
+        let default = CacheSettings::default();
+        let known = rules.mounts.get(&mount);
         let settings = known.map_or(&default, |it| it);
         // Without the key, it cannot be told which rule matches first.
         self.treatment = key.map_or_default(|key| settings.treatment(key, size));
@@ -222,7 +223,8 @@ impl Store {
     pub(crate) fn record_descriptions(&self) {
         let ids = std::mem::take(&mut *self.redescribed.lock());
         for file in ids.into_iter().filter_map(|id| self.find(id)) {
-            let (mut state, mut batch) = (file.state.lock(), Batch::default());
+            let mut state = file.state.lock();
+            let mut batch = Batch::default();
             state.description.record(file.id(), &mut batch);
             // If the write fails, the key stays in memory.
             if !state.retired && self.index().write(&batch).is_ok() {
@@ -278,12 +280,13 @@ impl Store {
 
     /// Returns whether the file may stay.
     pub(crate) fn reassess_file(&self, file: &Arc<CachedFile>) -> bool {
-        let (origin, media) = (self.origin_of(file), self.media(file.mount()));
+        let origin = self.origin_of(file);
+        let media = self.media(file.mount());
         let rules = self.rules.read();
         let mut state = file.state.lock();
         let description = &mut state.description;
-        let (was_admitted, was_in_memory) =
-            (description.treatment.is_admitted, description.is_in_memory);
+        let was_admitted = description.treatment.is_admitted;
+        let was_in_memory = description.is_in_memory;
         // An open in between may have told a newer key.
         let origin = description.origin.as_deref().cloned().or(origin);
         let key = origin.as_ref().map(|origin| origin.key.as_slice());

@@ -123,7 +123,8 @@ impl Store {
             .enumerate()
             .map(|(number, tier)| {
                 let order = Order::new(&policies, budget.charge());
-                let (accounts, signal) = (Arc::clone(&accounts), Arc::clone(&signal));
+                let accounts = Arc::clone(&accounts);
+                let signal = Arc::clone(&signal);
                 Tier::open(number, tier, order, watermarks, accounts, signal).map(Arc::new)
             })
             .collect::<Result<Vec<_>, Error>>()?;
@@ -298,7 +299,8 @@ impl Store {
         range: Range<u64>,
         is_lazy: bool,
     ) -> Result<PageWriter, Error> {
-        let (id, size) = (file.id(), file.size());
+        let id = file.id();
+        let size = file.size();
         let bytes = range.end.min(size).saturating_sub(range.start);
         if !self.may_grow(file, bytes) || !self.admit_while_loading(bytes) {
             return Err(Error::Declined(id));
@@ -475,7 +477,8 @@ impl Store {
         if state.recalls >= RECALL_PATIENCE {
             state.recalls = 0;
         }
-        let (free_on_release, untrimmed) = (state.free_on_release, state.untrimmed);
+        let free_on_release = state.free_on_release;
+        let untrimmed = state.untrimmed;
         drop(state);
         if free_on_release {
             self.released.lock().push(Arc::clone(file));

@@ -215,7 +215,8 @@ impl Store {
                 .filter(|it| it.config.shares.first() == Some(&share))
             {
                 let cached = self.accounts.occupied(&tenant.config.shares);
-                let (limit, wanted) = (tenant.config.cache, tenant.wanted.swap(0, Relaxed));
+                let limit = tenant.config.cache;
+                let wanted = tenant.wanted.swap(0, Relaxed);
                 if cached + wanted > limit {
                     tenant.is_full.store(true, Relaxed);
                     let low = (limit as f64 * self.watermarks.low) as u64;

@@ -230,7 +230,8 @@ fn account(token: &Path) -> Option<String> {
 pub(crate) fn connect(
     issuer: &IssuerConfig,
 ) -> anyhow::Result<(CertificatesClient<Channel>, String)> {
-    let (authority, token) = (read(&issuer.authority)?, read(&issuer.token)?);
+    let authority = read(&issuer.authority)?;
+    let token = read(&issuer.token)?;
     let stranger = Transport::Tls(Arc::new(Identity::stranger(&authority)?));
     let channel = Dialer::over(stranger).channel(&issuer.address);
     Ok((CertificatesClient::new(channel), token.trim().to_owned()))

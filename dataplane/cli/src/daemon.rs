@@ -225,7 +225,8 @@ pub(crate) async fn keeper(file: &Path) -> Result<(), Failure> {
 pub(crate) async fn mounter(args: &MounterArgs) -> Result<(), Failure> {
     let mut stop = StopSignals::install()?;
     init();
-    let (shutdown, socket) = (Shutdown::new(), args.socket.display());
+    let shutdown = Shutdown::new();
+    let socket = args.socket.display();
     forebay_fuse::mounter::serve(&args.socket, &args.staging, &shutdown)
         .map_err(|error| Failure::run(format!("cannot listen on {socket}: {error}")))?;
     print_ready(&socket.to_string());

@@ -78,10 +78,8 @@ pub(crate) fn cache_root() -> Result<PathBuf, Failure> {
 
 /// A directory of version 0.1 is used where it is, unless a later version has made its own, which may hold dirty files.
 fn below(root: &Path, mount_point: &Path) -> PathBuf {
-    let (dir, legacy) = (
-        root.join(name(mount_point)),
-        root.join(legacy_name(mount_point)),
-    );
+    let dir = root.join(name(mount_point));
+    let legacy = root.join(legacy_name(mount_point));
     match (dir.exists(), legacy.exists()) {
         (false, true) => legacy,
         (true, true) => {
@@ -120,11 +118,9 @@ mod tests {
     #[test]
     fn the_directory_of_each_release_is_found() {
         // As released programs have named them.
-        let (mount_point, first, second) = (
-            Path::new("/tmp/data"),
-            "f86ec877dea1d804",
-            "6b76b721f7d14fa6",
-        );
+        let mount_point = Path::new("/tmp/data");
+        let first = "f86ec877dea1d804";
+        let second = "6b76b721f7d14fa6";
         assert_eq!(
             legacy_name(Path::new("/home/me/./a//bc/")),
             "06ae6c8d0c374fef"

@@ -60,10 +60,8 @@ pub(crate) async fn run(dialer: &Dialer, args: &DrainArgs) -> Result<(), Failure
 }
 
 fn summary(job: &Job) -> Result<String, String> {
-    let (worker, progress) = (
-        shown(&job.subject),
-        job.progress.clone().unwrap_or_default(),
-    );
+    let worker = shown(&job.subject);
+    let progress = job.progress.clone().unwrap_or_default();
     match (job.state(), progress.failures.first()) {
         (State::Watching, None) => Ok(format!(
             "{worker} is drained: other workers have its {} files, {}",

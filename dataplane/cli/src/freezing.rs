@@ -12,7 +12,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Returns at once for a mount without the option.
 pub(crate) async fn await_frozen(master: &Master, mount: &MountSpec) -> Result<(), Error> {
-    let (path, mut last_line) = (&mount.path, Instant::now());
+    let path = &mount.path;
+    let mut last_line = Instant::now();
     while mount.frozen().is_some() {
         let report = master.report().await?;
         let id = report

@@ -159,7 +159,8 @@ impl Cluster {
             .await?;
         let mut sockets = Vec::new();
         for n in 0..args.workers {
-            let (listen, http) = (self.ports.reserve()?, self.ports.reserve()?);
+            let listen = self.ports.reserve()?;
+            let http = self.ports.reserve()?;
             let address = Address::Tcp(listen.to_string());
             let home = dir.join(format!("worker-{n}"));
             sockets.push(dir.join(format!("w{n}.sock")));
@@ -348,7 +349,8 @@ impl Starting {
 async fn leader(dialer: &Dialer, masters: &Addresses) -> Result<u64, Failure> {
     let master = Master::new(dialer, masters);
     let ask = || {
-        let (mut registry, mut admin) = (master.registry(), master.admin());
+        let mut registry = master.registry();
+        let mut admin = master.admin();
         async move {
             // Only a leader that is ready answers this.
             registry.topology(TopologyRequest::default()).await?;

@@ -33,7 +33,8 @@ pub(crate) async fn run(dialer: &Dialer, args: &QuorumArgs) -> Result<(), Failur
         }
         QuorumCommand::Transfer { id, .. } => {
             let ask = || {
-                let (mut admin, id) = (master.admin(), *id);
+                let mut admin = master.admin();
+                let id = *id;
                 async move { admin.transfer(TransferRequest { id }).await }
             };
             master.retrying("transfer", ask).await?;
@@ -45,7 +46,8 @@ pub(crate) async fn run(dialer: &Dialer, args: &QuorumArgs) -> Result<(), Failur
 
 async fn add(master: &Master, address: &Address) -> Result<(), Failure> {
     let ask = || {
-        let (mut admin, address) = (master.admin(), address.to_string());
+        let mut admin = master.admin();
+        let address = address.to_string();
         async move { admin.add_master(AddMasterRequest { address }).await }
     };
     let node = master.retrying("add", ask).await?.into_inner().node;

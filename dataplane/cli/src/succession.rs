@@ -16,7 +16,9 @@ const PREVENTED: Duration = Duration::from_hours(24);
 
 /// Resolves when the node will get another worker, or this one has waited long enough.
 pub(crate) async fn await_successor(issuer: &IssuerConfig) {
-    let (begun, mut limit, mut told) = (Instant::now(), UNKNOWN, String::new());
+    let begun = Instant::now();
+    let mut limit = UNKNOWN;
+    let mut told = String::new();
     while begun.elapsed() < limit {
         let why = match obstacle(issuer).await {
             Ok(None) => return,

@@ -126,9 +126,11 @@ impl LockSession {
 
     /// Those of them that other nodes have asked for. Returns none after a few seconds.
     pub async fn await_asked(&self) -> Result<Vec<Lock>> {
-        let (what, master) = ("wait for requests for locks", &self.shared.master);
+        let what = "wait for requests for locks";
+        let master = &self.shared.master;
         let ask = || {
-            let (mut locks, session) = (master.locks(), self.shared.id);
+            let mut locks = master.locks();
+            let session = self.shared.id;
             async move { locks.await_asked(v1::AwaitAskedRequest { session }).await }
         };
         let locks = master.retrying(what, ask).await?.into_inner().locks;
@@ -205,7 +207,8 @@ impl Shared {
     async fn call(&self, what: &str, action: Action) -> Result<v1::LockResponse> {
         let call = OpenCall::new(&self.calls);
         let attempt = || {
-            let (mut locks, sent) = (self.master.locks(), uptime());
+            let mut locks = self.master.locks();
+            let sent = uptime();
             let request = v1::LockRequest {
                 session: self.id,
                 sequence: call.sequence,

@@ -522,7 +522,8 @@ mod tests {
 
     #[tokio::test]
     async fn transient_failures_are_repeated_and_others_are_not() {
-        let (calls, master) = (AtomicU32::new(0), Master::new(&Dialer::new(), address(1)));
+        let calls = AtomicU32::new(0);
+        let master = Master::new(&Dialer::new(), address(1));
         let answer = master.retrying("lookup", || {
             let n = calls.fetch_add(1, Ordering::Relaxed);
             async move {

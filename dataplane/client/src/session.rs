@@ -217,7 +217,8 @@ impl Drop for Request<'_> {
 
 async fn open(master: &Master, client: &str) -> Result<v1::OpenSessionResponse> {
     let ask = || {
-        let (mut metadata, client) = (master.metadata(), client.to_owned());
+        let mut metadata = master.metadata();
+        let client = client.to_owned();
         async move {
             metadata
                 .open_session(v1::OpenSessionRequest { client })

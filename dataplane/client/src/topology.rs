@@ -314,7 +314,8 @@ impl TopologyCache {
 
     async fn ask_for(&self, asked: &v1::TopologyRequest) -> Result<v1::TopologyResponse> {
         let ask = || {
-            let (mut registry, asked) = (self.master.registry(), asked.clone());
+            let mut registry = self.master.registry();
+            let asked = asked.clone();
             async move { registry.topology(asked).await }
         };
         Ok(self.master.retrying("topology", ask).await?.into_inner())
@@ -420,11 +421,13 @@ mod tests {
 
     #[test]
     fn digests_tell_which_parts_differ() {
-        let (a, b) = (worker(1, 11), worker(300, 12));
+        let a = worker(1, 11);
+        let b = worker(300, 12);
         let both = Digests::of([&a, &b]);
         assert_eq!(both, Digests::of([&b, &a]));
         assert_eq!(both.differing(&Digests::of([&a])), [part_of(b.id)]);
-        let (moved, grown) = (worker(300, 13), WorkerInfo { capacity: 2, ..b });
+        let moved = worker(300, 13);
+        let grown = WorkerInfo { capacity: 2, ..b };
         assert_eq!(
             Digests::of([&moved]).differing(&Digests::of([&grown])),
             [300 % 256]

@@ -30,7 +30,9 @@ impl Watch {
         failed: impl Fn() + Sync,
     ) -> Result<Watch> {
         let ask = || {
-            let (mut metadata, liveness, failed) = (master.metadata(), master.liveness(), &failed);
+            let mut metadata = master.metadata();
+            let liveness = master.liveness();
+            let failed = &failed;
             async move {
                 let asked = metadata.watch(v1::WatchRequest {
                     session: session.0,

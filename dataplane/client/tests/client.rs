@@ -161,7 +161,8 @@ async fn workers_that_hang_are_left_for_others() {
     let (reader, workers) = readers(&f, 2);
     workers[0].conduct.hangs.store(true, Ordering::Relaxed);
     let reads = (1..=8).map(|ino| {
-        let (reader, file) = (&reader, file(ino, 1000));
+        let reader = &reader;
+        let file = file(ino, 1000);
         async move { reader.read(&file, 0..1000).await.unwrap() == bytes(ino, 0..1000) }
     });
     let reads = futures::future::join_all(reads);

@@ -92,7 +92,8 @@ pub fn refuse(path: &str, Refusal { status, message }: Refusal) -> Response<Stri
 }
 
 async fn answer(backend: &dyn Backend, request: &Parts) -> Result<Response<String>> {
-    let (mut scope, path) = (backend.scope(&request.headers).await?, request.uri.path());
+    let mut scope = backend.scope(&request.headers).await?;
+    let path = request.uri.path();
     if !ROUTES.contains(&(request.method.as_str(), path)) {
         return Err(Refusal::new(
             StatusCode::NOT_FOUND,
@@ -114,13 +115,11 @@ async fn answer(backend: &dyn Backend, request: &Parts) -> Result<Response<Strin
     ) {
         scope.clusters.retain(Cluster::counts);
     }
-    let (scope, form) = (
-        &scope,
-        Form {
-            is_json: path.starts_with(API),
-            query,
-        },
-    );
+    let scope = &scope;
+    let form = Form {
+        is_json: path.starts_with(API),
+        query,
+    };
     Ok(match name {
         "console.css" => text("text/css", include_str!("pages/console.css").to_owned()),
         "console.js" => text(

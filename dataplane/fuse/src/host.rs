@@ -145,11 +145,10 @@ impl FuseHost {
     ) -> anyhow::Result<FuseHost> {
         fs.find_writers().await;
         let fs = Arc::new(fs);
-        let (waiting, is_abandoned) = (TaskTracker::new(), Arc::<AtomicBool>::default());
-        let (inherited, is_alone) = (
-            matches!(link, Link::Inherited(..)),
-            matches!(link, Link::Own(_)),
-        );
+        let waiting = TaskTracker::new();
+        let is_abandoned = Arc::<AtomicBool>::default();
+        let inherited = matches!(link, Link::Inherited(..));
+        let is_alone = matches!(link, Link::Own(_));
         let wanted = wanted_capabilities(&fs);
         let (session, capabilities) = tokio::task::spawn_blocking(move || link.connect(wanted))
             .await?
@@ -167,7 +166,8 @@ impl FuseHost {
         };
         let own = session.try_clone()?;
         device.get_or_init(|| own);
-        let (session, ended) = (Arc::new(session), CancellationToken::new());
+        let session = Arc::new(session);
+        let ended = CancellationToken::new();
         let notified = invalidate::Mount {
             fs: fs.clone(),
             device: session.clone(),
@@ -292,7 +292,8 @@ fn follow_leases(fs: &Arc<Fs<BackingFile>>, shutdown: &Shutdown) {
     let Some(mut events) = fs.local_worker().and_then(|local| local.take_events()) else {
         return;
     };
-    let (fs, tasks) = (fs.clone(), shutdown.clone());
+    let fs = fs.clone();
+    let tasks = shutdown.clone();
     shutdown.spawn(async move {
         while let Some(event) = events.recv().await {
             match event {

@@ -124,7 +124,8 @@ impl Gateway {
 
     /// Says why the gateway should get no requests now.
     pub fn readiness(&self) -> forebay_service::http::Readiness {
-        let (directory, server) = (self.directory.clone(), self.server.clone());
+        let directory = self.directory.clone();
+        let server = self.server.clone();
         Arc::new(move || {
             server
                 .is_draining()

@@ -376,7 +376,8 @@ async fn open_state(
     transport: Arc<dyn Transport>,
 ) -> anyhow::Result<(Arc<Machine>, Raft<Outcomes>)> {
     let dir: &Path = &config.data_dir;
-    let (journal_dir, meta_dir) = (dir.join(JOURNAL), dir.join(TABLES));
+    let journal_dir = dir.join(JOURNAL);
+    let meta_dir = dir.join(TABLES);
     let raft = Options {
         id: identity.node,
         bootstrap: identity.bootstrap,

@@ -54,7 +54,8 @@ impl Namespace {
         scope: Scope,
         may_read: impl Fn(Ino) -> bool,
     ) -> Result<Following> {
-        let (meta, count) = (self.meta(), count.min(MAX_FILES));
+        let meta = self.meta();
+        let count = count.min(MAX_FILES);
         let Some((file, ancestors)) = meta.file_ref(ino)?.zip(meta.ancestors(ino)?) else {
             return Ok(Following::default());
         };

@@ -110,12 +110,14 @@ mod tests {
     }
 
     fn worker(cluster: &str) -> Principal {
-        let (cluster, node) = (cluster.to_owned(), "n".to_owned());
+        let cluster = cluster.to_owned();
+        let node = "n".to_owned();
         Principal::Worker { cluster, node }
     }
 
     fn gateway(cluster: &str) -> Principal {
-        let (cluster, node) = (cluster.to_owned(), "n".to_owned());
+        let cluster = cluster.to_owned();
+        let node = "n".to_owned();
         Principal::Gateway { cluster, node }
     }
 

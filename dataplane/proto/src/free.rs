@@ -6,7 +6,8 @@ use std::fmt;
 
 impl fmt::Display for FreeResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (copies, size) = (self.copies, ByteSize(self.bytes));
+        let copies = self.copies;
+        let size = ByteSize(self.bytes);
         match self.workers {
             0 | 1 => write!(f, "dropped {copies} files from the cache ({size})")?,
             workers => write!(

@@ -71,7 +71,8 @@ impl TryFrom<v1::LockConflict> for Conflict {
 
 impl v1::ClaimedName {
     pub fn new(dir: Ino, name: &Name) -> v1::ClaimedName {
-        let (dir, name) = (dir.0, name.clone().into_bytes());
+        let dir = dir.0;
+        let name = name.clone().into_bytes();
         v1::ClaimedName { dir, name }
     }
 

@@ -50,7 +50,8 @@ fn prefixed(message: &[u8], more: usize) -> Bytes {
 
 /// What precedes so many bytes.
 fn header(length: usize) -> Bytes {
-    let (mut field, mut rest) = (vec![TAG], length);
+    let mut field = vec![TAG];
+    let mut rest = length;
     while rest >= 0x80 {
         field.push(rest as u8 | 0x80);
         rest >>= 7;
@@ -283,7 +284,8 @@ mod tests {
     use super::*;
 
     fn parse(wire: &[u8], cut: usize) -> Result<Vec<u8>, Status> {
-        let (mut parser, mut all) = (Parser::default(), Vec::new());
+        let mut parser = Parser::default();
+        let mut all = Vec::new();
         for mut frame in wire.chunks(cut).map(Bytes::copy_from_slice) {
             while let Some(part) = parser.next(&mut frame)? {
                 match part {
@@ -298,10 +300,8 @@ mod tests {
     #[test]
     fn frames_may_be_cut_anywhere() {
         // An empty message, and one with a second field.
-        let (mut wire, mut all) = (
-            vec![0, 0, 0, 0, 0, 0, 0, 0, 0, 5, TAG, 1, 7, 0x10, 1],
-            vec![7],
-        );
+        let mut wire = vec![0, 0, 0, 0, 0, 0, 0, 0, 0, 5, TAG, 1, 7, 0x10, 1];
+        let mut all = vec![7];
         for length in [0, 1, 127, 128, 16_384] {
             let piece: Vec<_> = (0..length).map(|at| at as u8).collect();
             wire.extend(header(length));

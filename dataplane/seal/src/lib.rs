@@ -83,7 +83,8 @@ impl SealKey {
         let mut text = postcard::to_vec(credentials).map_err(|e| SealError(e.to_string()))?;
         let length = NONCE_LEN + text.len() + AES_256_GCM.tag_len();
         let too_large = || {
-            let (path, most) = (&mount.path, Sealed::MAX_BYTES);
+            let path = &mount.path;
+            let most = Sealed::MAX_BYTES;
             SealError(format!(
                 "the credentials of {path} take {length} bytes sealed, more than {most}"
             ))
@@ -91,7 +92,8 @@ impl SealKey {
         if length > Sealed::MAX_BYTES {
             return Err(too_large());
         }
-        let (key, binding) = (self.0.get(1).unwrap_or(&self.0[0]), binding(mount));
+        let key = self.0.get(1).unwrap_or(&self.0[0]);
+        let binding = binding(mount);
         let nonce = nonce(key, &binding, &text);
         let tag = cipher(key).seal_in_place_separate_tag(
             Nonce::assume_unique_for_key(nonce),
@@ -106,11 +108,13 @@ impl SealKey {
     pub fn open(&self, mount: &MountSpec, sealed: &Sealed) -> Result<Credentials, SealError> {
         let open = |key, binding: &[u8]| {
             let (nonce, text) = sealed.0.split_first_chunk()?;
-            let (nonce, mut text) = (Nonce::assume_unique_for_key(*nonce), text.to_vec());
+            let nonce = Nonce::assume_unique_for_key(*nonce);
+            let mut text = text.to_vec();
             let opened = cipher(key).open_in_place(nonce, Aad::from(binding), &mut text);
             postcard::from_bytes(opened.ok()?).ok()
         };
-        let (path, binding) = (&mount.path, binding(mount));
+        let path = &mount.path;
+        let binding = binding(mount);
         // Before version 0.2.0, credentials were bound to the path only.
         let opened = self
             .0

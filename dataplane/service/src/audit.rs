@@ -94,7 +94,8 @@ impl FileChanges {
         }
         period.lines += 1;
         if period.lines == 1 {
-            let (changes, volume) = (self.clone(), volume.to_owned());
+            let changes = self.clone();
+            let volume = volume.to_owned();
             tokio::spawn(async move {
                 tokio::time::sleep(PERIOD).await;
                 changes.end_period(&volume);

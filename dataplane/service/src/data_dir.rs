@@ -67,7 +67,8 @@ impl DataDir {
         // Before creating the lock file, so that foreign and newer directories stay untouched.
         DataDir::check(path, role)?;
         let mut lock = lock(path)?;
-        let (found, checked) = (read_as(path, role)?, check()?);
+        let found = read_as(path, role)?;
+        let checked = check()?;
         // Informative only; the kernel holds the lock.
         lock.set_len(0)
             .and_then(|()| writeln!(lock, "{}", std::process::id()))

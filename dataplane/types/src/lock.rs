@@ -67,7 +67,8 @@ impl LockRange {
 
     /// What remains before and after an overlapping range.
     fn without(self, other: LockRange) -> impl Iterator<Item = LockRange> {
-        let (before, after) = (other.first.checked_sub(1), other.last.checked_add(1));
+        let before = other.first.checked_sub(1);
+        let after = other.last.checked_add(1);
         let before = before.and_then(|last| LockRange::new(self.first, last));
         let after = after.and_then(|first| LockRange::new(first, self.last));
         before.into_iter().chain(after)
@@ -237,7 +238,9 @@ mod tests {
     }
 
     fn file(dir: u64, name: &'static str, serial: u64) -> LockedFile {
-        let (dir, name, serial) = (Ino(dir), Name::new(name).unwrap(), Ino(serial));
+        let dir = Ino(dir);
+        let name = Name::new(name).unwrap();
+        let serial = Ino(serial);
         LockedFile { dir, name, serial }
     }
 
@@ -282,7 +285,8 @@ mod tests {
             ("X0-9", "X10-", false),
             ("X0-9", "U0-", false),
         ] {
-            let (set, same) = (listed(held), lock(wanted));
+            let set = listed(held);
+            let same = lock(wanted);
             let other = Lock {
                 owner: 2,
                 ..same.clone()

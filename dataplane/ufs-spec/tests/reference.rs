@@ -157,7 +157,9 @@ fn table(options: &[&StoreOption]) -> String {
             DefaultValue::Value(value) => format!("`{value}`"),
             DefaultValue::Described(text) => text.to_owned(),
         };
-        let (key, help, values) = (option.key, option.help, values(option.value));
+        let key = option.key;
+        let help = option.help;
+        let values = values(option.value);
         let _ = writeln!(
             text,
             "| `{key}` | {help}{in_datasets} | {values} | {default} |"

@@ -195,7 +195,8 @@ fn marker(prefix: &[u8]) -> Object {
 
 /// Whether an object has the content of another.
 async fn is_copy(store: &dyn UnderStore, copy: &Object, of: &Object) -> Result<bool> {
-    let (ours, theirs) = (&copy.fingerprint, &of.fingerprint);
+    let ours = &copy.fingerprint;
+    let theirs = &of.fingerprint;
     if ours.size != theirs.size {
         return Ok(false);
     }

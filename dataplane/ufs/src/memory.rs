@@ -261,7 +261,8 @@ fn stale(key: &[u8]) -> Error {
 #[async_trait]
 impl UnderStore for MemStore {
     fn list(&self, prefix: &[u8], depth: Depth) -> BoxStream<'static, Result<ListPage>> {
-        let (store, prefix) = (self.clone(), prefix.to_vec());
+        let store = self.clone();
+        let prefix = prefix.to_vec();
         let pages = async move {
             store.counter.list();
             match store.pass(Operation::List).await {
@@ -334,7 +335,8 @@ impl UnderStore for MemStore {
         };
         let mut left = content.slice(range.start as usize..range.end as usize);
         let mut allowed = usize::try_from(limit).unwrap_or(usize::MAX);
-        let (store, key) = (self.clone(), key.to_vec());
+        let store = self.clone();
+        let key = key.to_vec();
         let mut change = Some(change);
         let pieces = stream::iter(std::iter::from_fn(move || {
             if left.is_empty() {

@@ -39,10 +39,8 @@ impl Meter {
     /// Reports the requests since the last call, and drops the stores that nobody else uses.
     pub fn take(&self, mut report: impl FnMut(MountId, Requests)) {
         self.0.lock().retain_mut(|watched| {
-            let (is_used, now) = (
-                Arc::strong_count(&watched.store) > 1,
-                watched.store.requests(),
-            );
+            let is_used = Arc::strong_count(&watched.store) > 1;
+            let now = watched.store.requests();
             if now != watched.taken {
                 report(
                     watched.mount,

@@ -105,7 +105,8 @@ impl Value {
     /// `None`: the option is not set, and has no default value.
     fn parse(store: &StoreSpec, option: &StoreOption, text: &str) -> Result<Option<Value>> {
         let invalid = |remedy: &str| {
-            let (value, key) = (text.escape_debug(), option.key);
+            let value = text.escape_debug();
+            let key = option.key;
             let text = format!("invalid value '{value}' of option {key}: use {remedy}");
             Error::new(Code::InvalidArgument, text)
         };

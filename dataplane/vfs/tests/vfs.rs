@@ -392,7 +392,8 @@ async fn an_uncached_namespace_asks_every_time_and_lists_in_batches() {
     }
     assert_eq!(f.master.calls("lookup"), 2);
     let mut entries = namespace.entries(Ino(ROOT));
-    let (mut listed, mut batches) = (Vec::new(), 0);
+    let mut listed = Vec::new();
+    let mut batches = 0;
     while let Some(batch) = entries.next().await.unwrap() {
         listed.extend(batch.into_iter().map(|(name, _)| name.to_string()));
         batches += 1;

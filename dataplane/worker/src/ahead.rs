@@ -137,7 +137,9 @@ mod tests {
 
     #[test]
     fn each_waiting_file_has_a_task_and_an_idle_mount_has_no_entry() {
-        let (mut queues, one, other) = (Queues(HashMap::new()), MountId(1), MountId(2));
+        let mut queues = Queues(HashMap::new());
+        let one = MountId(1);
+        let other = MountId(2);
         let starts = [1, 2, 3].map(|file| queues.push(one, file));
         assert_eq!(starts, [true, true, false]);
         assert!(queues.push(other, 9));

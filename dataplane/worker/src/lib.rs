@@ -143,7 +143,8 @@ impl Worker {
 
             let ready = Arc::new(AtomicBool::new(false));
             if let Some(listen) = config.http {
-                let (mut own, ready) = (Registry::default(), ready.clone());
+                let mut own = Registry::default();
+                let ready = ready.clone();
                 metrics.register(&mut own, &store);
                 metrics::dirty::register(&mut own, &engine);
                 dialer.transport().register(&mut own);

@@ -65,7 +65,8 @@ pub struct Loaded {
 
 impl Engine {
     pub async fn load(&self, load: Load, limiter: &BandwidthLimiter) -> Result<Loaded> {
-        let (bytes, file_ref) = (load.file.size(), Arc::new(load.file));
+        let bytes = load.file.size();
+        let file_ref = Arc::new(load.file);
         let mut loaded = Loaded {
             bytes,
             cached_before: true,
@@ -124,7 +125,8 @@ impl Engine {
             }
         }
         if load.pin && !file.is_pinned() {
-            let (store, id) = (self.store.clone(), file.id());
+            let store = self.store.clone();
+            let id = file.id();
             if let Err(error) = self.disk.blocking(move || store.set_pinned(id, true)).await {
                 tracing::debug!(file = %id, %error, "a file is loaded but not pinned");
             }
@@ -142,7 +144,8 @@ impl Engine {
     /// Lets the requests of children fetch a range. Whatever the root has fetched ahead of them would be lost with it, and
     /// come from the under store twice. Returns `false` if they do not ask for it.
     async fn await_children(&self, file: &CachedFile, range: Range<u64>) -> bool {
-        let (extent, mut seen) = ((file.id(), range.start / EXTENT_SIZE), Instant::now());
+        let extent = (file.id(), range.start / EXTENT_SIZE);
+        let mut seen = Instant::now();
         while !file.absent(range.clone()).is_empty() {
             if self.crowds.has_relays(extent) {
                 seen = Instant::now();

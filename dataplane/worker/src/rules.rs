@@ -95,11 +95,9 @@ impl RuleKeeper {
             let changed: Vec<_> = std::mem::take(&mut *self.changed.lock())
                 .into_iter()
                 .collect();
-            let (store, ttl, begun) = (
-                engine.store.clone(),
-                engine.store.shortest_ttl(),
-                Instant::now(),
-            );
+            let store = engine.store.clone();
+            let ttl = engine.store.shortest_ttl();
+            let begun = Instant::now();
             let round = move || {
                 if !changed.is_empty() {
                     store.reassess(&changed);

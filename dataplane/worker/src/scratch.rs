@@ -62,7 +62,8 @@ impl Drafts {
             .map_or(0, |earlier| earlier.size);
         let mut waits = 0;
         loop {
-            let (store, content) = (self.store.clone(), content.clone());
+            let store = self.store.clone();
+            let content = content.clone();
             let keep = move || store.scratch.keep(&content, name, replaces, is_durable);
             let kept = if is_durable {
                 self.disk.blocking(keep).await
@@ -258,7 +259,8 @@ mod tests {
             mount: MountId(1),
             id,
         });
-        let (mut suspects, now) = (Suspects::default(), Instant::now());
+        let mut suspects = Suspects::default();
+        let now = Instant::now();
         assert!(suspects.update(vec![early, published], now).is_empty());
         assert!(
             suspects

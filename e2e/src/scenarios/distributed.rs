@@ -46,10 +46,8 @@ spec:
 
 /// The bucket, the master and the follower are at `home`.
 fn train(trial: &Trial, mode: &str, home: &str) -> anyhow::Result<String> {
-    let (kubectl, cluster) = (
-        &trial.kubectl,
-        trial.throw_away.as_ref().context("no cluster")?,
-    );
+    let kubectl = &trial.kubectl;
+    let cluster = trial.throw_away.as_ref().context("no cluster")?;
     let pinned =
         format!("  name: follower\nspec:\n  nodeSelector: {{kubernetes.io/hostname: {home}}}\n");
     let example = kubectl

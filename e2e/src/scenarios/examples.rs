@@ -47,7 +47,8 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
         let selector = format!("app={app}");
         kubectl.run(&["logs", "-l", &selector, "--tail=-1"])
     };
-    let (training, spark) = (said("training")?, said("spark-scan")?);
+    let training = said("training")?;
+    let spark = said("spark-scan")?;
     // Two pods, each with half of every epoch.
     let all = format!("{FILES} files listed");
     ensure!(training.matches(&all).count() == 2, "{training}");
@@ -58,12 +59,14 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
             "files/s",
         )
     };
-    let (cold, warm) = (epoch(1)?, epoch(3)?);
+    let cold = epoch(1)?;
+    let warm = epoch(3)?;
     let scan = |which: &str| {
         let tasks = format!("{which} full scan: 1 tasks, {:.1} MB", TABLE as f64 / 1e6);
         rates(&spark, &tasks, "MB/s")
     };
-    let (first, second) = (scan("first")?, scan("second")?);
+    let first = scan("first")?;
+    let second = scan("second")?;
     for folder in &folders {
         kubectl.run(&["delete", "--timeout=90s", "-k", folder])?;
     }

@@ -134,10 +134,8 @@ fn rolled_out(trial: &Trial) -> anyhow::Result<()> {
 fn foreign_secret(trial: &Trial) -> anyhow::Result<()> {
     let kubectl = &trial.kubectl;
     let message = r#"-o=jsonpath={.status.conditions[?(@.type=="Degraded")].message}"#;
-    let (message, clash) = (
-        ["get", CLUSTER, message],
-        format!("Secret {B}/{KEY} already"),
-    );
+    let message = ["get", CLUSTER, message];
+    let clash = format!("Secret {B}/{KEY} already");
     kubectl.until("the clash is reported", PATIENCE, &message, |said| {
         said.contains(&clash)
     })?;

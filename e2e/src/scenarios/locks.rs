@@ -237,7 +237,8 @@ impl<'a> Counter<'a> {
 
     fn wait_for_phase(&self, pod: &str, phases: &[&str]) -> anyhow::Result<String> {
         let phase = ["get", "pod", pod, "-o=jsonpath={.status.phase}"];
-        let (kubectl, what) = (&self.trial.kubectl, format!("{pod} ends"));
+        let kubectl = &self.trial.kubectl;
+        let what = format!("{pod} ends");
         kubectl.until(&what, PATIENCE, &phase, |now| phases.contains(&now))
     }
 
@@ -337,7 +338,8 @@ impl Ledger {
             .lines();
         let value: usize = lines.next().unwrap_or_default().parse()?;
         let rows: Vec<&str> = lines.collect();
-        let (least, most) = (self.acknowledged.len(), self.attempted);
+        let least = self.acknowledged.len();
+        let most = self.attempted;
         ensure!(
             (least..=most).contains(&value) && rows.len() == value,
             "the counter is {value} with {} rows; {least} were acknowledged, {most} attempted",

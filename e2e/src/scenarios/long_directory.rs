@@ -33,7 +33,8 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     let Some(cluster) = &trial.throw_away else {
         return Ok("not tried: needs access to a node".to_owned());
     };
-    let (kubectl, node) = (&trial.kubectl, trial.nodes[0].as_str());
+    let kubectl = &trial.kubectl;
+    let node = trial.nodes[0].as_str();
     kubectl.apply(OBJECTS)?;
     cluster.python(IMAGE)?;
     kubectl.apply(&store().to_string())?;
@@ -46,7 +47,8 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     let neighbor = Reader::start(kubectl, "default", "short", "short", Some(node), &big)?;
     neighbor.reads_on(PATIENCE)?;
 
-    let (before, start) = (restarts(trial)?, Instant::now());
+    let before = restarts(trial)?;
+    let start = Instant::now();
     let prints = |pod: &str, lines: &[&str]| -> anyhow::Result<()> {
         let what = format!("{pod} prints {lines:?}");
         let has_printed = |log: &str| log.lines().count() >= lines.len();

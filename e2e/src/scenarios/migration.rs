@@ -23,7 +23,8 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
         return Ok("skipped: HDFS and the kills need the throw-away cluster".to_owned());
     };
     cluster.install("hadoop")?;
-    let (kubectl, jobs) = (&trial.kubectl, format!("{EXAMPLE}/jobs"));
+    let kubectl = &trial.kubectl;
+    let jobs = format!("{EXAMPLE}/jobs");
     let apply = |file: &str| kubectl.run(&["apply", "-f", &format!("{EXAMPLE}/{file}.yaml")]);
     // The disk of the test machine may be fuller than the default allows.
     let manifest = include_str!("../../../examples/migration/cluster.yaml");

@@ -15,7 +15,8 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     let Some(cluster) = &trial.throw_away else {
         return Ok("not tried: needs access to a node".to_owned());
     };
-    let (kubectl, node) = (&trial.kubectl, &trial.nodes[0]);
+    let kubectl = &trial.kubectl;
+    let node = &trial.nodes[0];
     let (big, _) = trial.data("privileges", 2 << 20, 3)?;
     trial.cluster("privileges")?;
     trial.dataset(

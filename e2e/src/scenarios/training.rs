@@ -12,7 +12,8 @@ const FILE: u64 = MIB / 4;
 const QUOTA: u64 = 96 * MIB;
 
 pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
-    let (kubectl, nodes) = (&trial.kubectl, trial.nodes.len() as u64);
+    let kubectl = &trial.kubectl;
+    let nodes = trial.nodes.len() as u64;
     if nodes < 2 {
         return Ok("left out: needs two nodes".to_owned());
     }
@@ -40,10 +41,8 @@ spec:
     kubectl.wait(&[CLUSTER], &workers, PATIENCE)?;
     bad_rule(trial)?;
 
-    let (first, second) = (
-        epoch(trial, 1, files, &trial.nodes)?,
-        epoch(trial, 2, files, &trial.nodes)?,
-    );
+    let first = epoch(trial, 1, files, &trial.nodes)?;
+    let second = epoch(trial, 2, files, &trial.nodes)?;
     ensure!(
         first >= files * FILE && second == 0,
         "the epochs fetched {first} and {second} bytes"
@@ -88,7 +87,8 @@ fn replace_masters(trial: &Trial) -> anyhow::Result<()> {
 
 /// Each node reads its share of the files in an order that depends on `seed`. Returns the bytes fetched from the store.
 fn epoch(trial: &Trial, seed: u32, files: u64, nodes: &[String]) -> anyhow::Result<u64> {
-    let (before, mut read) = (trial.fetched(NAME)?, 0);
+    let before = trial.fetched(NAME)?;
+    let mut read = 0;
     for (rank, node) in nodes.iter().enumerate() {
         let shuffle = format!(
             r#"awk "BEGIN {{srand({seed})}} {{print rand(), \$0}}" | sort | cut -d" " -f2"#

@@ -145,7 +145,8 @@ pub(super) fn await_members(trial: &Trial, cluster: &str, image: &str) -> anyhow
     let columns = r#"jsonpath={range .items[*]}{.spec.containers[0].image} {.status.containerStatuses[0].ready}{"\n"}{end}"#;
     let members = format!("app.kubernetes.io/instance={cluster}");
     let pods = ["get", "pods", "-l", &members, "-o", columns];
-    let (ready, count) = (format!("{image} true"), 3 + trial.nodes.len());
+    let ready = format!("{image} true");
+    let count = 3 + trial.nodes.len();
     let is_done = |pods: &str| pods.lines().filter(|pod| *pod == ready).count() == count;
     trial
         .kubectl

@@ -87,7 +87,8 @@ fn notebook(trial: &Trial) -> anyhow::Result<String> {
 }
 
 fn clones(trial: &Trial) -> anyhow::Result<String> {
-    let (kubectl, started) = (&trial.kubectl, Instant::now());
+    let kubectl = &trial.kubectl;
+    let started = Instant::now();
     kubectl.run(&["apply", "-f", &file("clone")])?;
     kubectl.wait(
         &["pvc/notebook-copy"],
@@ -217,7 +218,8 @@ spec:
 /// A reader polls the bucket while Spark writes.
 fn table(trial: &Trial) -> anyhow::Result<String> {
     trial.kubectl.run(&["apply", "-f", &file("table")])?;
-    let (started, table) = (Instant::now(), "volumes/default/table/events/");
+    let started = Instant::now();
+    let table = "volumes/default/table/events/";
     let parts = || -> anyhow::Result<Vec<String>> {
         let keys = trial.bucket.keys("bucket", table)?.into_iter();
         Ok(keys.filter(|key| key.contains("/part-")).collect())
@@ -235,7 +237,8 @@ fn table(trial: &Trial) -> anyhow::Result<String> {
         let first = parts();
         (job.join(), first)
     });
-    let (log, first) = (log.ok().context("a thread panicked")??, first?);
+    let log = log.ok().context("a thread panicked")??;
+    let first = first?;
     ensure!(log.contains("rows: 100000"), "{log}");
     trial.bucket.size(&format!("/bucket/{table}_SUCCESS"))?;
     ensure!(

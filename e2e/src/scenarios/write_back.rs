@@ -12,7 +12,8 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     let Some(cluster) = &trial.throw_away else {
         return Ok("not tried: needs access to a node".to_owned());
     };
-    let (kubectl, home) = (&trial.kubectl, trial.bucket_node()?);
+    let kubectl = &trial.kubectl;
+    let home = trial.bucket_node()?;
     let victim = trial
         .nodes
         .iter()
@@ -36,7 +37,8 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
 }
 
 fn lose(trial: &Trial, cluster: &ThrowAway, victim: &str) -> anyhow::Result<String> {
-    let (kubectl, others) = (&trial.kubectl, format!("kubernetes.io/hostname!={victim}"));
+    let kubectl = &trial.kubectl;
+    let others = format!("kubernetes.io/hostname!={victim}");
     cluster.on_node(victim, &format!("iptables -I {CUT}"))?;
     kubectl.run(&["cordon", "-l", &others])?;
     kubectl.run(&["apply", "-f", &file("checkpoints")])?;
@@ -47,7 +49,8 @@ fn lose(trial: &Trial, cluster: &ThrowAway, victim: &str) -> anyhow::Result<Stri
         |log| log.contains("saved step 5"),
     )?;
     cluster.power_off(victim)?;
-    let (started, saved) = (Instant::now(), log.matches("saved step").count());
+    let started = Instant::now();
+    let saved = log.matches("saved step").count();
     let stored = trial
         .bucket
         .keys("bucket", "volumes/default/checkpoints/step-")?;
@@ -68,10 +71,8 @@ fn lose(trial: &Trial, cluster: &ThrowAway, victim: &str) -> anyhow::Result<Stri
         &succeeded,
         |pod| !pod.is_empty(),
     )?;
-    let (log, took) = (
-        kubectl.run(&["logs", pod.trim()])?,
-        started.elapsed().as_secs(),
-    );
+    let log = kubectl.run(&["logs", pod.trim()])?;
+    let took = started.elapsed().as_secs();
     let resumed = log
         .lines()
         .find_map(|line| line.strip_prefix("starting at step ")?.parse().ok())

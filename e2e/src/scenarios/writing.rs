@@ -17,7 +17,8 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     )?;
     trial.ready("default", "writing")?;
     add_write(trial, &big, bytes)?;
-    let (first, last) = (&trial.nodes[0], &trial.nodes[trial.nodes.len() - 1]);
+    let first = &trial.nodes[0];
+    let last = &trial.nodes[trial.nodes.len() - 1];
     let writer = Writer::start(trial, "writing", first, 0.0)?;
     let writes_on = || writer.writes_on();
     writes_on()?;

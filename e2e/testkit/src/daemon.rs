@@ -99,7 +99,8 @@ impl Daemon {
     }
 
     fn until(&self, holds: impl Fn(char) -> bool) -> anyhow::Result<()> {
-        let (pid, end) = (self.pid(), Instant::now() + REACTION);
+        let pid = self.pid();
+        let end = Instant::now() + REACTION;
         while !thread_states(pid).into_iter().all(&holds) {
             ensure!(
                 Instant::now() < end,

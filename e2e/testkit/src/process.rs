@@ -330,7 +330,8 @@ impl Running {
             let kib: u64 = line.split_whitespace().nth(1)?.parse().ok()?;
             Some(kib << 10)
         };
-        let (now, high) = (field("VmRSS:"), field("VmHWM:"));
+        let now = field("VmRSS:");
+        let high = field("VmHWM:");
         now.zip(high).context("no memory figures for the process")
     }
 }

@@ -56,7 +56,8 @@ impl TlsCluster {
 
     fn with(dir: &Path, authority: Option<Authority>) -> anyhow::Result<TlsCluster> {
         fs::write(dir.join("key"), TlsCluster::SEAL_KEY)?;
-        let (listen, http) = (port::reserve()?.to_string(), port::reserve()?.to_string());
+        let listen = port::reserve()?.to_string();
+        let http = port::reserve()?.to_string();
         let settings = format!("listen = '{listen}'\nhttp = '{http}'");
         let mut cluster = TlsCluster {
             master: Address::Tcp(listen),
@@ -75,7 +76,8 @@ impl TlsCluster {
 
     /// Starts the worker of a node, with the socket `NODE.sock`; returns its address.
     pub fn start_worker(&mut self, node: &str, cache: &str) -> anyhow::Result<Address> {
-        let (master, dir) = (&self.master, self.dir.display());
+        let master = &self.master;
+        let dir = self.dir.display();
         let settings = format!(
             "listen = '127.0.0.1:0'\nmaster = '{master}'\nsocket = '{dir}/{node}.sock'\n\
              tiers = [{{medium = 'SSD', dir = '{dir}/{node}-cache', size = '{cache}'}}]"

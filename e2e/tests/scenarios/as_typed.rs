@@ -18,17 +18,16 @@ use std::{
 fn options_apply_to_the_mounts_of_a_file_in_any_spelling() {
     let world = World::new();
     let content = world.put("train/file", 1, 1000);
-    let (dir, config) = (
-        world.dir.path().display(),
-        world.dir.path().join("local.toml"),
-    );
+    let dir = world.dir.path().display();
+    let config = world.dir.path().join("local.toml");
     let text = format!(
         "\u{feff}mount_point = '{dir}/mnt'\r\ndata_dir = '{dir}/state'\r\n[[mounts]]\r\npath = '/'\r\nuri = 'S3A://{BUCKET}/train/*'\r\n\
          sync = '1h30m'\r\noptions = {{ pathStyle = true, retries = 3, request-timeout = '1min', endpoint = 'http://127.0.0.1:1' }}\r\n"
     );
     fs::write(&config, text).unwrap();
     let keys = world.dir.path().join("credentials");
-    let (id, secret) = (&world.credentials.access_key, &world.credentials.secret_key);
+    let id = &world.credentials.access_key;
+    let secret = &world.credentials.secret_key;
     fs::write(
         &keys,
         format!("[default]\nAWS_ACCESS_KEY_ID = {id}\nAWS_SECRET_ACCESS_KEY={secret}\n"),

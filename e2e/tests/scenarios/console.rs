@@ -77,7 +77,8 @@ fn usage_agrees_with_the_count_of_the_store() {
         .output()
         .unwrap();
     eventually("the counts agree within 1 %", PATIENCE, || {
-        let (ours, store) = (&usage(mount)["total"]["traffic"], world.server.stats());
+        let ours = &usage(mount)["total"]["traffic"];
+        let store = world.server.stats();
         println!("{ours} against {store:?}");
         let requests: u64 = ["gets", "heads", "lists", "writes"]
             .iter()
@@ -158,7 +159,8 @@ fn usage_outlives_a_transfer_of_the_leadership() {
 fn a_loaded_dataset_is_unread_until_its_first_open_which_is_a_predicted_hit() {
     let world = World::new();
     world.put("a", 1, 1 << 20);
-    let (_local, root) = (world.local("64MiB", &[]), world.at(""));
+    let _local = world.local("64MiB", &[]);
+    let root = world.at("");
     Forebay::new("fs")
         .unwrap()
         .arg("load")
@@ -229,7 +231,8 @@ fn the_predicted_hit_ratio_is_that_of_a_cache_of_twice_the_size() {
         for n in 0..FILES {
             world.put(&format!("{n}/f"), n, 256 << 10);
         }
-        let (_local, mut random) = (world.local(tier, &[]), StdRng::seed_from_u64(1));
+        let _local = world.local(tier, &[]);
+        let mut random = StdRng::seed_from_u64(1);
         for _ in 0..OPENS {
             let n = (random.random::<f64>().powi(3) * FILES as f64) as u64;
             fs::read(world.at(&format!("{n}/f"))).unwrap();
@@ -349,7 +352,8 @@ fn a_search_runs_on_a_follower_and_costs_the_store_nothing() {
 fn explain_and_top_follow_a_file() {
     let world = World::new();
     world.put("d/hot\u{1b}[2J", 1, 110 << 10);
-    let (_local, file) = (world.local("64MiB", &[]), world.at("d/hot\u{1b}[2J"));
+    let _local = world.local("64MiB", &[]);
+    let file = world.at("d/hot\u{1b}[2J");
     let cold = run(&file, "explain", &[]);
     assert!(
         cold.contains("home, not cached") && cold.contains(&format!("s3://{BUCKET}")),

@@ -27,7 +27,8 @@ fn commands_change_the_tree_and_the_store() {
         }
         let _local = store.mount();
         let run = |args: &[&str]| store.world.fs_at_master(args).output().unwrap();
-        let (source, bytes) = (store.world.dir.path().join("weights"), noise(1, 17 << 20));
+        let source = store.world.dir.path().join("weights");
+        let bytes = noise(1, 17 << 20);
         fs::write(&source, &bytes).unwrap();
         run(&["mkdir", "-p", "/a/b/c"]);
         run(&["put", source.to_str().unwrap(), "/a/b/c"]);
@@ -85,7 +86,8 @@ fn refused_commands_say_why_and_change_nothing() {
 fn a_directory_is_removed_with_the_files_that_the_store_refuses() {
     let [store, _] = Store::both(BACK);
     store.put("dir/stored", b"x");
-    let (_local, world) = (store.mount(), &store.world);
+    let _local = store.mount();
+    let world = &store.world;
     let refusal = Fault::new(Effect::AccessDenied)
         .on(Op::Put)
         .below("dir/dirty");

@@ -56,7 +56,9 @@ fn fifty_kills_during_fills_leave_no_wrong_byte() {
                 }
             });
             for reader in 0..3u64 {
-                let (world, big, small) = (&world, &big, &small);
+                let world = &world;
+                let big = &big;
+                let small = &small;
                 let seed = rng.random::<u64>();
                 scope.spawn(move || {
                     let mut rng = StdRng::seed_from_u64(seed);

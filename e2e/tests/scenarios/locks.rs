@@ -42,7 +42,8 @@ fn fcntl_locks_exclude_other_processes_from_their_ranges() {
 #[test]
 fn a_lock_holds_for_all_versions_of_a_file() {
     for store in Store::with_scratch() {
-        let (_local, path) = (store.mount(), store.world.at("data"));
+        let _local = store.mount();
+        let path = store.world.at("data");
         fs::write(&path, "1").unwrap();
         await_closed(&path);
         let reader = File::open(&path).unwrap();
@@ -67,7 +68,8 @@ fn a_lock_holds_for_all_versions_of_a_file() {
 fn the_locks_of_a_killed_mount_end_with_it() {
     let store = Store::bucket(THROUGH);
     store.put("data", b"");
-    let (mut local, path) = (store.mount(), store.world.at("data"));
+    let mut local = store.mount();
+    let path = store.world.at("data");
     let file = File::open(&path).unwrap();
     file.lock().unwrap();
     local.process.kill();
@@ -79,7 +81,8 @@ fn the_locks_of_a_killed_mount_end_with_it() {
 #[test]
 fn a_timer_ends_the_wait_for_a_lock() {
     let store = Store::scratch();
-    let (_local, path) = (store.mount(), store.world.at("lock"));
+    let _local = store.mount();
+    let path = store.world.at("lock");
     let mut command = Command::new("flock");
     command
         .arg(&path)
@@ -94,7 +97,8 @@ fn a_lock_of_a_replaced_file_does_not_lock_its_successor() {
     let [store, _] = Store::both(THROUGH);
     store.put("log", b"old");
     store.put("next", b"new");
-    let (_local, at) = (store.mount(), |path: &str| store.world.at(path));
+    let _local = store.mount();
+    let at = |path: &str| store.world.at(path);
     let old = File::open(at("log")).unwrap();
     fs::rename(at("next"), at("log")).unwrap();
     // The FUSE host has heard of the rename before this returns.

@@ -131,7 +131,8 @@ fn extended_attributes_have_the_errors_of_a_disk() {
     let _open = File::create(store.world.at("open")).unwrap();
     for path in ["closed", "open"].map(|name| store.world.at(name)) {
         let refused = |name, length, flags| setxattr(&path, name, &vec![0; length], flags).err();
-        let (any, large) = (XattrFlags::empty(), 2_000);
+        let any = XattrFlags::empty();
+        let large = 2_000;
         assert_eq!(
             refused("user.a", 1, XattrFlags::REPLACE),
             Some(Errno::NODATA)
@@ -156,7 +157,8 @@ fn extended_attributes_have_the_errors_of_a_disk() {
 fn extended_attributes_of_a_dirty_file_survive_its_upload_and_a_kill() {
     let [store, _] = Store::both(BACK);
     let mut local = store.mount();
-    let (world, at) = (&store.world, |path: &str| store.world.at(path));
+    let world = &store.world;
+    let at = |path: &str| store.world.at(path);
     let slow = world.server.inject(Fault::new(Effect::Hold).on(Op::Put));
     fs::write(at("uploaded"), "1").unwrap();
     set(&at("uploaded"), "user.old", "1");
@@ -217,7 +219,8 @@ fn a_reader_keeps_its_number_when_the_store_gets_another_file() {
 
 #[test]
 fn a_lookup_suffices_for_stat_of_a_file_that_was_written() {
-    let (store, address) = (Store::scratch(), port::reserve().unwrap().to_string());
+    let store = Store::scratch();
+    let address = port::reserve().unwrap().to_string();
     let _local = store.mount_with(&["--http", &address]);
     let path = store.world.at("new");
     let number = File::create(&path).unwrap().metadata().unwrap().ino();
@@ -229,7 +232,8 @@ fn a_lookup_suffices_for_stat_of_a_file_that_was_written() {
 
 #[test]
 fn a_new_file_needs_no_request_for_its_attributes_and_shows_each_change() {
-    let (store, address) = (Store::scratch(), port::reserve().unwrap().to_string());
+    let store = Store::scratch();
+    let address = port::reserve().unwrap().to_string();
     let _local = store.mount_with(&["--http", &address]);
     let at = |n: u32| store.world.at(&format!("dir/{n}"));
     fs::create_dir(store.world.at("dir")).unwrap();
@@ -362,9 +366,13 @@ fn pjdfstest_passes() {
             .output()
             .unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
-        let (mut passed, mut skipped, mut excused, mut failed) = (0, 0, 0, Vec::new());
+        let mut passed = 0;
+        let mut skipped = 0;
+        let mut excused = 0;
+        let mut failed = Vec::new();
         // These cases create a path of 4 KiB, and a key of S3 has at most 1 KiB.
-        let (is_bucket, mut too_long) = (!store.is_directory && !store.is_scratch(), 0);
+        let is_bucket = !store.is_directory && !store.is_scratch();
+        let mut too_long = 0;
         let mut lines = text.lines().peekable();
         while let Some(line) = lines.next() {
             match line.split_whitespace().collect::<Vec<_>>()[..] {

@@ -165,7 +165,8 @@ fn random_reads_of_partly_cached_files_return_the_right_bytes() {
     let _local = world.local("32MiB", &[]);
     thread::scope(|scope| {
         for reader in 0..4u64 {
-            let (world, contents) = (&world, &contents);
+            let world = &world;
+            let contents = &contents;
             scope.spawn(move || {
                 let mut rng = StdRng::seed_from_u64(seed ^ (reader << 32));
                 for _ in 0..250 {
@@ -374,10 +375,8 @@ fn df_and_locks_answer() {
     assert_eq!(disk.f_bavail, 0, "nothing can be written");
     assert_eq!(disk.f_files, 2);
     assert_eq!(disk.f_blocks * disk.f_frsize, (10 << 20) + 4096);
-    let (one, two) = (
-        File::open(world.at("file")).unwrap(),
-        File::open(world.at("file")).unwrap(),
-    );
+    let one = File::open(world.at("file")).unwrap();
+    let two = File::open(world.at("file")).unwrap();
     one.lock().unwrap();
     assert!(two.try_lock().is_err(), "the lock holds on this node");
     one.unlock().unwrap();

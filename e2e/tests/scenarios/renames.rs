@@ -77,7 +77,8 @@ fn sync(dir: &Path) {
 #[test]
 fn programs_never_miss_a_name_that_is_exchanged() {
     for store in Store::with_scratch() {
-        let (_local, at) = (store.mount(), |path: &str| store.world.at(path));
+        let _local = store.mount();
+        let at = |path: &str| store.world.at(path);
         fs::create_dir(at("dir")).unwrap();
         fs::write(at("dir/inner"), "inner").unwrap();
         fs::write(at("file"), "file").unwrap();
@@ -118,7 +119,8 @@ fn an_exchange_that_the_store_refuses_is_undone() {
     let [store, _] = Store::both(THROUGH);
     store.put("a", b"a");
     store.put("b", b"b");
-    let (_local, world) = (store.mount(), &store.world);
+    let _local = store.mount();
+    let world = &store.world;
     let _refusal = world.server.inject(
         Fault::new(Effect::AccessDenied)
             .on(Op::Put)
@@ -138,7 +140,8 @@ fn an_exchange_that_the_store_refuses_is_undone() {
 fn fsync_of_a_directory_waits_for_its_rename_also_when_writing_back() {
     let [store, _] = Store::both(BACK);
     fill(&store, "old");
-    let (_local, world) = (store.mount(), &store.world);
+    let _local = store.mount();
+    let world = &store.world;
     let hold = Fault::new(Effect::Hold).on(Op::Delete).below("old/0/0");
     let delete = world.server.inject(hold);
     fs::rename(world.at("old"), world.at("new")).unwrap();
@@ -159,7 +162,8 @@ fn a_large_directory_is_usable_while_the_bucket_follows() {
     let [store, _] = Store::both(THROUGH);
     fill(&store, "old");
     let large = store.world.put("old/large", 1, 96 << 20);
-    let (_local, world) = (store.mount(), &store.world);
+    let _local = store.mount();
+    let world = &store.world;
     fs::set_permissions(world.at("old/0/0"), Permissions::from_mode(0o600)).unwrap();
     let reader = File::open(world.at("old/large")).unwrap();
     let hold = |op, key| {
@@ -167,7 +171,8 @@ fn a_large_directory_is_usable_while_the_bucket_follows() {
             .server
             .inject(Fault::new(Effect::Hold).on(op).below(key))
     };
-    let (copy, delete) = (hold(Op::Put, "new/3/3"), hold(Op::Delete, "old/0/0"));
+    let copy = hold(Op::Put, "new/3/3");
+    let delete = hold(Op::Delete, "old/0/0");
     fs::rename(world.at("old"), world.at("new")).unwrap();
     let check = |dir| {
         world.fs(&["sync"], "");
@@ -239,7 +244,8 @@ fn a_large_directory_is_usable_while_the_bucket_follows() {
 fn a_rename_goes_on_after_kills_and_refusals_and_loses_no_object() {
     let [store, _] = Store::both(THROUGH);
     fill(&store, "top/old");
-    let (mut local, world) = (store.mount(), &store.world);
+    let mut local = store.mount();
+    let world = &store.world;
     let inject = |effect, op, key| world.server.inject(Fault::new(effect).on(op).below(key));
     let copy = inject(Effect::Hold, Op::Put, "new/3/3");
     let refusal = inject(Effect::AccessDenied, Op::Delete, "top/old/3/");
@@ -294,7 +300,8 @@ fn a_rename_that_cannot_end_is_undone_by_the_opposite_one() {
     let [store, _] = Store::both(THROUGH);
     fill(&store, "old");
     let _local = store.mount();
-    let (old, new) = (store.world.at("old"), store.world.at("new"));
+    let old = store.world.at("old");
+    let new = store.world.at("new");
     let refusal = Fault::new(Effect::AccessDenied)
         .on(Op::Put)
         .below("new/3/999");
@@ -316,7 +323,8 @@ fn cancelling_the_job_of_a_rename_undoes_it() {
     let [store, _] = Store::both(THROUGH);
     fill(&store, "old");
     let _local = store.mount();
-    let (old, new) = (store.world.at("old"), store.world.at("new"));
+    let old = store.world.at("old");
+    let new = store.world.at("new");
     let refusal = Fault::new(Effect::AccessDenied)
         .on(Op::Put)
         .below("new/3/999");
@@ -350,7 +358,8 @@ fn a_stopped_mount_finishes_its_renames() {
 fn a_known_large_directory_keeps_its_inodes_and_its_writers() {
     for store in Store::all() {
         fill(&store, "old");
-        let (_local, at) = (store.mount(), |path: &str| store.world.at(path));
+        let _local = store.mount();
+        let at = |path: &str| store.world.at(path);
         assert_eq!(files_below(&at("old")), FILES);
         let working_directory = File::open(at("old/1")).unwrap();
         let mut log = File::create(at("old/2/log")).unwrap();
@@ -379,7 +388,8 @@ fn a_known_large_directory_keeps_its_inodes_and_its_writers() {
 #[test]
 fn a_working_directory_follows_its_rename() {
     for store in Store::all() {
-        let (_local, at) = (store.mount(), |path: &str| store.world.at(path));
+        let _local = store.mount();
+        let at = |path: &str| store.world.at(path);
         for (from, to, below) in [("run", "best", ""), ("job", "done", "/sub")] {
             let inside = at(&format!("{from}{below}"));
             fs::create_dir_all(&inside).unwrap();
@@ -399,7 +409,8 @@ fn a_working_directory_follows_its_rename() {
 fn nothing_is_fetched_again_after_a_rename() {
     let [store, _] = Store::both(THROUGH);
     let content = store.world.put("old/sub/part.tmp", 1, 4 << 20);
-    let (_local, world) = (store.mount(), &store.world);
+    let _local = store.mount();
+    let world = &store.world;
     assert_same(&world.at("old/sub/part.tmp"), &content);
     let fetched = world.server.stats().bytes;
     let time = |path| fs::metadata(world.at(path)).unwrap().modified().unwrap();
@@ -420,9 +431,11 @@ fn nothing_is_fetched_again_after_a_rename() {
 fn a_reader_outlasts_the_moment_when_only_the_bucket_has_the_new_keys() {
     let [store, _] = Store::both(THROUGH);
     store.put("old/slow", b"slow");
-    let (_local, world) = (store.mount(), &store.world);
+    let _local = store.mount();
+    let world = &store.world;
     // Beyond what is read ahead when it is opened.
-    let (large, offset) = (world.put("old/large", 1, 96 << 20), 90 << 20);
+    let large = world.put("old/large", 1, 96 << 20);
+    let offset = 90 << 20;
     world.fs(&["sync"], "");
     let reader = File::open(world.at("old/large")).unwrap();
     let hold = Fault::new(Effect::Hold).on(Op::Delete).below("old/slow");
@@ -448,7 +461,8 @@ fn a_reader_outlasts_the_moment_when_only_the_bucket_has_the_new_keys() {
 fn writable_node(cluster: &Path, playground: &Playground, number: usize) -> Local {
     let master = playground.role("master").find_map(|m| m.address.clone());
     let at = cluster.join(format!("node{number}"));
-    let (config, socket) = (at.with_extension("toml"), format!("w{number}.sock"));
+    let config = at.with_extension("toml");
+    let socket = format!("w{number}.sock");
     let text = format!(
         "mount_point = {:?}\nmaster = {:?}\nworker_socket = {:?}\nwritable = true\n",
         at.display(),
@@ -472,14 +486,16 @@ fn one_of_two_nodes_gets_a_name_although_the_store_ignores_conditions() {
     let playground = Playground::start(command).unwrap();
     let _nodes = [0, 1].map(|number| writable_node(&cluster, &playground, number));
     for round in 0..100 {
-        let (start, target) = (Barrier::new(2), format!("{round}.json"));
+        let start = Barrier::new(2);
+        let target = format!("{round}.json");
         let at = |node: usize, name: &str| cluster.join(format!("node{node}/{name}"));
         let source = |node| format!("{round}.{node}");
         for node in [0, 1] {
             fs::write(at(node, &source(node)), source(node)).unwrap();
         }
         let commit = |node| {
-            let (from, to) = (at(node, &source(node)), at(node, &target));
+            let from = at(node, &source(node));
+            let to = at(node, &target);
             start.wait();
             renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE)
         };

@@ -13,7 +13,8 @@ use std::{
 #[test]
 fn the_store_decides_who_has_created_a_name() {
     for store in Store::both(THROUGH) {
-        let (_local, at) = (store.mount(), |path: &str| store.world.at(path));
+        let _local = store.mount();
+        let at = |path: &str| store.world.at(path);
         assert_eq!(fs::read_dir(at("")).unwrap().count(), 0);
         store.put("job", b"");
         if store.is_directory {
@@ -34,7 +35,8 @@ fn the_store_decides_who_has_created_a_name() {
 #[test]
 fn the_loser_of_a_race_for_an_empty_file_is_told_and_its_copy_is_reported() {
     let store = Store::bucket(THROUGH);
-    let (_local, path) = (store.mount(), store.world.at("job"));
+    let _local = store.mount();
+    let path = store.world.at("job");
     let file = File::create_new(&path).unwrap();
     store.put("job", b"");
     assert_eq!(

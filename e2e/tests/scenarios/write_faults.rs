@@ -35,7 +35,8 @@ pub(crate) fn fail_to_write(world: &World, name: &str, content: &str) -> Errno {
 fn a_file_whose_close_has_failed_is_stored_when_the_store_takes_it() {
     let [store, _] = Store::both(THROUGH);
     store.put("run/old", b"");
-    let (mut local, world) = (store.mount(), &store.world);
+    let mut local = store.mount();
+    let world = &store.world;
     let denied = world
         .server
         .inject(Fault::new(Effect::AccessDenied).on(Op::Put));
@@ -136,7 +137,8 @@ fn unsent_files_are_listed_and_then_retried_or_discarded() {
 #[test]
 fn dirty_files_that_fail_are_listed_until_they_are_stored_removed_or_discarded() {
     let [store, _] = Store::both(BACK);
-    let (_local, world) = (store.mount(), &store.world);
+    let _local = store.mount();
+    let world = &store.world;
     let denied = world
         .server
         .inject(Fault::new(Effect::AccessDenied).on(Op::Put));
@@ -162,7 +164,8 @@ fn dirty_files_that_fail_are_listed_until_they_are_stored_removed_or_discarded()
 #[test]
 fn dirty_files_outlast_expired_credentials() {
     let [store, _] = Store::both(BACK);
-    let (_local, world) = (store.mount(), &store.world);
+    let _local = store.mount();
+    let world = &store.world;
     let expired = Fault::new(Effect::ExpiredToken).on(Op::Put);
     let expired = world.server.inject(expired);
     fs::write(world.at("file"), "acknowledged").unwrap();
@@ -176,7 +179,8 @@ fn dirty_files_outlast_expired_credentials() {
 #[test]
 fn each_refusal_has_an_errno_that_programs_heed_and_a_reason() {
     let [store, _] = Store::both(THROUGH);
-    let (_local, world) = (store.mount_with(&["--option", "retries=1"]), &store.world);
+    let _local = store.mount_with(&["--option", "retries=1"]);
+    let world = &store.world;
     for (effect, errno, reason) in [
         (Effect::ExpiredToken, Errno::ACCESS, "renew them"),
         (Effect::InvalidRequest, Errno::IO, "400 InvalidRequest"),
@@ -184,10 +188,8 @@ fn each_refusal_has_an_errno_that_programs_heed_and_a_reason() {
         (Effect::InternalError, Errno::IO, "500 InternalError"),
         (Effect::SlowDown, Errno::IO, "503 SlowDown"),
     ] {
-        let (fault, name) = (
-            world.server.inject(Fault::new(effect).on(Op::Put)),
-            format!("{effect:?}"),
-        );
+        let fault = world.server.inject(Fault::new(effect).on(Op::Put));
+        let name = format!("{effect:?}");
         assert_eq!(fail_to_write(world, &name, "content"), errno, "{name}");
         eventually(reason, 3 * PATIENCE, || {
             world.fs(&["problems"], "").contains(reason)
@@ -252,7 +254,8 @@ fn a_rename_of_a_directory_that_fails_midway_is_finished_or_undone_later() {
 #[test]
 fn waiting_for_a_marker_fails_if_the_store_refuses_its_data() {
     let store = Store::bucket(BACK);
-    let (_local, world) = (store.mount(), &store.world);
+    let _local = store.mount();
+    let world = &store.world;
     let denial = Fault::new(Effect::AccessDenied).on(Op::Put).below("part");
     let _denied = world.server.inject(denial);
     fs::write(world.at("part"), "data").unwrap();

@@ -52,7 +52,8 @@ impl Console {
     }
 
     async fn keep_accounts(&self) {
-        let (mut applied, mut failed) = (BTreeMap::new(), BTreeMap::new());
+        let mut applied = BTreeMap::new();
+        let mut failed = BTreeMap::new();
         for round in 0..ROUNDS {
             for (namespace, account) in accounts(
                 &self.informers.clusters.state(),

@@ -41,7 +41,8 @@ pub(crate) async fn relay(
             match pending::<Infallible>().await {}
         }
     };
-    let (slices, mut connections) = (Api::namespaced(client.clone(), namespace), JoinSet::new());
+    let slices = Api::namespaced(client.clone(), namespace);
+    let mut connections = JoinSet::new();
     loop {
         let accepted = listener.accept().await;
         while connections.try_join_next().is_some() {}

@@ -139,11 +139,9 @@ impl ClusterController {
         let masters = self.masters(&cluster, &names, &seal);
         // Read before the view, which may be replaced in between.
         let is_observed = masters.is_observed();
-        let (view, settings, tasks) = (
-            masters.view(),
-            masters.settings(),
-            masters.tasks.lock().clone(),
-        );
+        let view = masters.view();
+        let settings = masters.settings();
+        let tasks = masters.tasks.lock().clone();
         let seen = Related::new(&self.informers, &names);
         for pod in &seen.leftover_pods {
             self.applier

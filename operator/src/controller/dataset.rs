@@ -64,7 +64,8 @@ pub(crate) struct DatasetController {
 
 impl DatasetController {
     pub(crate) async fn reconcile(&self, dataset: Arc<Dataset>) -> Result<Option<Duration>> {
-        let (key, uid) = (Key::of(&*dataset), uid(&*dataset));
+        let key = Key::of(&*dataset);
+        let uid = uid(&*dataset);
         let tokens = self
             .tokens
             .of(&uid, &key.namespace, dataset::auth::tokens(&dataset))

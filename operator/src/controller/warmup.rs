@@ -62,7 +62,8 @@ enum Reach {
 
 impl WarmupController {
     pub(crate) async fn reconcile(&self, policy: Arc<WarmupPolicy>) -> Result<Option<Duration>> {
-        let (key, id) = (Key::of(&*policy), uid(&*policy));
+        let key = Key::of(&*policy);
+        let id = uid(&*policy);
         let dataset = Ref::new(&policy.spec.dataset_ref.name).within(&key.namespace);
         let dataset = self.informers.datasets.get(&dataset);
         let mut remembered = self.remembered.lock().get(&id).cloned().unwrap_or_default();

@@ -33,7 +33,9 @@ pub(super) async fn publish(
 ) {
     let mut changes = informers.access.subscribe();
     let mut granted = Granted::default();
-    let (mut sent, mut resend_at, mut has_warned) = (None, clock::now(), false);
+    let mut sent = None;
+    let mut resend_at = clock::now();
+    let mut has_warned = false;
     // A view from before the last call says nothing of its effect.
     let awaits = |view: &View, resend_at| view.awaits_policy && view.seen + RESEND > resend_at;
     loop {
@@ -49,7 +51,8 @@ pub(super) async fn publish(
                 continue;
             }
         }
-        let (unless_lost, view) = (!view.awaits_policy, masters.view());
+        let unless_lost = !view.awaits_policy;
+        let view = masters.view();
         changes.mark_unchanged();
         let now = clock::now();
         let names = masters.names();

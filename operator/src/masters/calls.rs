@@ -89,8 +89,10 @@ impl MountCalls {
             Call::Unmount(path) => (path.clone(), None),
         };
         let failures = self.begin(uid, &path, wanted.clone());
-        let (calls, masters) = (Arc::clone(self), Arc::clone(masters));
-        let (dataset, uid) = (dataset.clone(), uid.to_owned());
+        let calls = Arc::clone(self);
+        let masters = Arc::clone(masters);
+        let dataset = dataset.clone();
+        let uid = uid.to_owned();
         self.shutdown.spawn(async move {
             let _room = calls.room.acquire().await;
             let called = timeout(LIMIT, make(&masters, call)).await;
@@ -152,7 +154,8 @@ async fn make(masters: &MasterGroup, call: Call) -> Result<(), CallError> {
 
 async fn mount(masters: &MasterGroup, wanted: Wanted) -> Result<(), CallError> {
     masters.mounts_allowed().await;
-    let (before, spec) = (wanted.before.clone(), wanted.spec());
+    let before = wanted.before.clone();
+    let spec = wanted.spec();
     let request = v1::MountRequest {
         before,
         ..mount_request(&spec)

@@ -23,7 +23,8 @@ pub(super) async fn publish(masters: Arc<MasterGroup>, informers: Arc<Informers>
             () = masters.wait_for(|view| delivery.is_missing(view.has_volume_pods, view.seen)) => {}
         }
         changes.mark_unchanged();
-        let (view, began) = (masters.view(), clock::now());
+        let view = masters.view();
+        let began = clock::now();
         let volumes = informers.volumes_of(masters.names());
         let pods = volume_pods(&volumes, &informers.claim_users.state());
         let took = clock::now().duration_since(began).unsigned_abs();

@@ -133,17 +133,16 @@ impl MasterMonitor {
 
     /// Starts a backup or a recovery. The cluster is requeued when it ends.
     pub(crate) fn start(&self, masters: &Arc<MasterGroup>, task: Task) {
-        let (names, monitored) = (masters.names(), self.monitored.lock());
+        let names = masters.names();
+        let monitored = self.monitored.lock();
         let (Ok(address), Some(monitored)) =
             ((self.dial)(names, task.master), monitored.get(&names.uid))
         else {
             return;
         };
-        let (masters, channel, clusters) = (
-            Arc::clone(masters),
-            self.dialer.channel(&address),
-            self.queues.clusters.clone(),
-        );
+        let masters = Arc::clone(masters);
+        let channel = self.dialer.channel(&address);
+        let clusters = self.queues.clusters.clone();
         masters.tasks.lock().is_running = true;
         monitored.task.spawn(async move {
             recovery::run(&masters, channel, task).await;

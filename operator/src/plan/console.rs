@@ -142,7 +142,8 @@ pub fn visible(observed: &Observed, grant: &Grant) -> Vec<(Option<String>, conso
         .collect();
     let mut datasets = BTreeMap::new();
     for dataset in &observed.datasets {
-        let (key, cluster) = (Key::of(&**dataset), cluster_of(dataset));
+        let key = Key::of(&**dataset);
+        let cluster = cluster_of(dataset);
         // It stays mounted for the pods that run.
         let refuses =
             |it: &Arc<CacheCluster>| Key::of(&**it) == cluster && !may_use(it, &key.namespace);
@@ -217,10 +218,8 @@ pub fn visible(observed: &Observed, grant: &Grant) -> Vec<(Option<String>, conso
             if let Some((cluster, dataset)) = found
                 && (claim.namespace == dataset.namespace || grant.clusters.contains(cluster))
             {
-                let (name, node) = (
-                    pod.metadata.name.clone().unwrap_or_default(),
-                    pod.spec.node_name.clone().unwrap_or_default(),
-                );
+                let name = pod.metadata.name.clone().unwrap_or_default();
+                let node = pod.spec.node_name.clone().unwrap_or_default();
                 dataset.pods.push(console::Pod {
                     namespace: claim.namespace,
                     name,

@@ -117,7 +117,8 @@ pub fn root(dataset: &Key) -> String {
 /// The Dataset whose directory contains a path of the tree.
 pub fn dataset_of(path: &str) -> Option<Key> {
     let mut names = path.strip_prefix('/')?.splitn(3, '/');
-    let (namespace, name) = (names.next()?, names.next()?);
+    let namespace = names.next()?;
+    let name = names.next()?;
     (!namespace.is_empty() && !name.is_empty()).then(|| Key::new(namespace, name))
 }
 

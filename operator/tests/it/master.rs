@@ -50,7 +50,8 @@ pub(crate) fn start(
         .zip(ports)
         .map(|(id, port)| format!("{{id={id},address=\"127.0.0.1:{port}\"}}"))
         .collect();
-    let (at, http) = (ports[id - 1], format!("127.0.0.1:{}", port()));
+    let at = ports[id - 1];
+    let http = format!("127.0.0.1:{}", port());
     std::fs::create_dir_all(dir).unwrap();
     std::fs::write(dir.join("http"), &http).unwrap();
     std::fs::write(dir.join("master.toml"), toml).unwrap();

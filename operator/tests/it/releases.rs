@@ -18,7 +18,8 @@ fn sources(release: &str) -> String {
 #[tokio::test]
 #[ignore = "needs the releases and the oldest kube-apiserver: make upgrades"]
 async fn datasets_of_version_0_1_are_applied_again_and_get_a_status() {
-    let (server, old) = (ApiServer::oldest().await, sources("0.1"));
+    let server = ApiServer::oldest().await;
+    let old = sources("0.1");
     let install = |manifests: &str| {
         server.kubectl(&[
             "apply",
@@ -78,7 +79,8 @@ async fn datasets_of_version_0_1_are_applied_again_and_get_a_status() {
             "status": {"opens": {"count": 4, "hits": 3, "hitPercent": 75}, "summary": {"hits": "75%"}},
         });
         let api: Api<Dataset> = Api::namespaced(server.client("admin"), namespace);
-        let (params, status) = (PatchParams::apply("operator"), Patch::Apply(status));
+        let params = PatchParams::apply("operator");
+        let status = Patch::Apply(status);
         api.patch_status(name, &params, &status).await.unwrap();
         assert!(
             server

@@ -582,10 +582,8 @@ async fn a_dataset_is_no_way_round_the_rights_to_secrets() {
         json!({"secretRef": {"name": "other"}}),
         json!({"secretRef": null, "serviceAccountName": "default"}),
     ] {
-        let (patch, params) = (
-            Patch::Merge(json!({"spec": {"auth": auth, "mounts": mounts}})),
-            PatchParams::default(),
-        );
+        let patch = Patch::Merge(json!({"spec": {"auth": auth, "mounts": mounts}}));
+        let params = PatchParams::default();
         let refused = datasets
             .patch("secret", &params, &patch)
             .await

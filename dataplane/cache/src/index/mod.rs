@@ -295,10 +295,8 @@ mod tests {
             ino: Ino(7),
             version: ContentVersion(1),
         };
-        let (index, mut batch) = (
-            Index::new(Arc::new(forebay_kv::MemKv::new())),
-            Batch::default(),
-        );
+        let index = Index::new(Arc::new(forebay_kv::MemKv::new()));
+        let mut batch = Batch::default();
         batch.put(b"f123".to_vec(), []);
         batch.put(key(FILE, id), []);
         batch.put(page_key(id, 1), *b"123");

@@ -57,7 +57,8 @@ impl Store {
             Need::Files { count, average } => count * average,
         };
         // They return to the order afterwards, or they would be chosen again at once.
-        let (mut spared, mut awaited) = (Vec::new(), Vec::new());
+        let mut spared = Vec::new();
+        let mut awaited = Vec::new();
         // A policy may have to visit all files several times before it finds one that is not in use.
         let calls = 8 + order.lock().len() / 100;
         for _ in 0..calls {
@@ -168,7 +169,8 @@ impl Store {
             self.enlist(file);
             return 0;
         };
-        let (pages, bytes) = (u64::from(evicted.pages.count()), evicted.bytes);
+        let pages = u64::from(evicted.pages.count());
+        let bytes = evicted.bytes;
         self.counters.evicted_pages.fetch_add(pages, Relaxed);
         retired.push(evicted);
         bytes

@@ -114,7 +114,8 @@ impl Store {
         let is_kept =
             tier.is_some() && !is_surplus && (stored.is_pinned || !stored.pages.is_empty());
         // With these locks, a change of the rules either applies here or finds the file.
-        let (homes, rules) = (self.homes.read(), self.rules.read());
+        let homes = self.homes.read();
+        let rules = self.rules.read();
         let file = Arc::new(CachedFile::new(
             id,
             mount,

@@ -116,7 +116,8 @@ impl Store {
             .filter(|file| file.state.lock().pages.count() == 0)
             .collect();
         let mut surplus = empty.len().saturating_sub(MAX_EMPTY);
-        let (mut kept, mut retired) = (VecDeque::new(), Vec::new());
+        let mut kept = VecDeque::new();
+        let mut retired = Vec::new();
         for file in empty {
             let mut state = file.state.lock();
             if state.pages.count() > 0 || state.retired || state.pinned {

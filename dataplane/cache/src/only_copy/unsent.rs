@@ -143,7 +143,8 @@ mod tests {
     #[test]
     fn what_could_not_be_sent_is_found_again_at_any_age() {
         let dir = tempfile::tempdir().unwrap();
-        let (device, unsent) = (Device::open(dir.path()).unwrap(), dir.path().join(UNSENT));
+        let device = Device::open(dir.path()).unwrap();
+        let unsent = dir.path().join(UNSENT);
         let unlinked = tempfile::NamedTempFile::new_in(&dir).unwrap().into_file();
         for mut file in [device.create_unnamed().unwrap(), unlinked] {
             file.write_all(b"content").unwrap();

@@ -101,12 +101,10 @@ impl<T> Arena<T> {
             index.shrink_to_fit(|at| map::hash(node(&self.chunks, *at).id));
         }
         self.len -= 1;
-        let (last, moved) = (
-            self.len as u32,
-            self.chunks[self.len / CHUNK]
-                .pop()
-                .expect("no chunk is empty"),
-        );
+        let last = self.len as u32;
+        let moved = self.chunks[self.len / CHUNK]
+            .pop()
+            .expect("no chunk is empty");
         self.chunks.pop_if(|chunk| chunk.is_empty());
         if last == at {
             return;

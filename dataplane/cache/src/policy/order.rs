@@ -100,7 +100,8 @@ impl Order {
         mut need: u64,
         readiness_of: &mut dyn FnMut(FileId) -> Readiness,
     ) -> Victims {
-        let (mut all, mut weights) = (Victims::default(), FileMap::default());
+        let mut all = Victims::default();
+        let mut weights = FileMap::default();
         let classes = self.policies.iter_mut().zip(&mut self.refusals);
         for (policy, refusals) in classes.filter(|(policy, _)| !policy.is_empty()) {
             let mut has_deferred = false;

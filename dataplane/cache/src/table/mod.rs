@@ -141,7 +141,8 @@ impl Table {
 
     /// Adds a file of the index, unless it was read before: then those rows are outdated.
     pub(crate) fn restore(&self, file: &Arc<CachedFile>, is_early: bool) -> bool {
-        let (id, mut shard) = (file.id(), self.shard(file.id()));
+        let id = file.id();
+        let mut shard = self.shard(file.id());
         let is_first = shard.read_early.as_mut().is_some_and(|read| {
             if is_early {
                 read.insert(id)

@@ -47,7 +47,9 @@ pub(super) struct Profile {
 
 /// `None`: there is more to know about the file.
 pub(super) fn pack(file: &mut CachedFile) -> Option<(Profile, Record)> {
-    let (id, mount, size) = (file.id(), file.mount(), file.size());
+    let id = file.id();
+    let mount = file.mount();
+    let size = file.size();
     let state = file.state.get_mut();
     let is_settled =
         state.created && state.recorded && state.description.origin.is_none() && !state.untrimmed;

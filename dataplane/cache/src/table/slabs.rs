@@ -72,11 +72,10 @@ impl Slabs {
             .find_entry(map::hash(id), |place| id_at(&self.chunks, *place) == id)
             .ok()?
             .remove();
-        let (chunk, position) = (place as usize / CHUNK, place as usize % CHUNK);
-        let (profile, record) = (
-            self.chunks[chunk].profile.clone(),
-            self.chunks[chunk].records[position],
-        );
+        let chunk = place as usize / CHUNK;
+        let position = place as usize % CHUNK;
+        let profile = self.chunks[chunk].profile.clone();
+        let record = self.chunks[chunk].records[position];
         let slab = self
             .by_profile
             .get_mut(&profile)

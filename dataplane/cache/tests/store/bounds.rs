@@ -209,7 +209,8 @@ fn each_extent_of_a_huge_file_has_its_own_home() {
 #[test]
 fn a_tag_finds_a_file_only_under_its_key_and_version() {
     let fixture = fixture(MIB);
-    let (store, own) = (open(&fixture, u64::MAX), reference(1, "a", 100));
+    let store = open(&fixture, u64::MAX);
+    let own = reference(1, "a", 100);
     store.describe(&put(&store, id(1), 100).unwrap(), &own, 1);
     store.maintain();
     drop(store);

@@ -181,8 +181,10 @@ pub(crate) fn print(phases: &[Phase]) {
     for phase in phases {
         let Tally { first, entries, .. } = &phase.tally;
         if !first.is_empty() {
-            let (middle, most) = (first.value_at_quantile(0.5), first.max());
-            let (middle, most) = (shown(middle), shown(most));
+            let middle = first.value_at_quantile(0.5);
+            let most = first.max();
+            let middle = shown(middle);
+            let most = shown(most);
             println!("list: {entries} entries; first entries after {middle} (p50), {most} (max)");
         }
         for (code, count) in &phase.tally.errors {

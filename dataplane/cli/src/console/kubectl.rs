@@ -108,7 +108,8 @@ impl Proxy {
         let dir = tempfile::Builder::new()
             .permissions(Permissions::from_mode(0o700))
             .tempdir()?;
-        let (socket, mut command) = (dir.path().join("socket"), kube.kubectl());
+        let socket = dir.path().join("socket");
+        let mut command = kube.kubectl();
         command
             .args([
                 "proxy",

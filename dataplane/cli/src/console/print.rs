@@ -94,7 +94,9 @@ pub(super) async fn find(
     let query = format!(
         "search?{subject}&name={name}&type={kind}&newer_than={age}&min_size={least}&max_size={most}&limit=1000"
     );
-    let (mut cursor, mut unlisted, mut price) = (String::new(), 0, 0.0);
+    let mut cursor = String::new();
+    let mut unlisted = 0;
+    let mut price = 0.0;
     loop {
         let found: Files = client.get(&format!("{query}&cursor={cursor}")).await?;
         for file in found.entries {
@@ -153,7 +155,8 @@ pub(super) async fn usage(
         println!("{}", json!(usage));
         return Ok(());
     }
-    let (mut rows, mut days) = (usage.datasets.rows, usage.days);
+    let mut rows = usage.datasets.rows;
+    let mut days = usage.days;
     if usage.datasets.total > rows.len() {
         println!(
             "page {} of {} (--page) of {} Datasets, by what they have spent; --csv has all",

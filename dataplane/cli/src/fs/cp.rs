@@ -46,7 +46,8 @@ impl Ends {
         } else {
             args.source.clone()
         };
-        let (source, to) = (at(&source)?, at(&args.target)?);
+        let source = at(&source)?;
+        let to = at(&args.target)?;
         if source.master.addresses() != to.master.addresses() {
             return Err(Failure::usage(
                 "source and target belong to different clusters: mount both stores in one",
@@ -103,11 +104,9 @@ pub(super) async fn run(
     json: bool,
 ) -> Result<(), Failure> {
     ends.from.existing()?;
-    let (to, master, started) = (
-        ends.destination(args.merge).await?,
-        &ends.editor.master,
-        Instant::now(),
-    );
+    let to = ends.destination(args.merge).await?;
+    let master = &ends.editor.master;
+    let started = Instant::now();
     let request = CopyRequest {
         run: format!("{:016x}", RandomState::new().hash_one(0)),
         source: ends.from.path.clone(),
@@ -117,7 +116,8 @@ pub(super) async fn run(
         dry_run: args.dry_run,
     };
     let ask = || {
-        let (mut admin, request) = (master.admin(), request.clone());
+        let mut admin = master.admin();
+        let request = request.clone();
         async move { admin.copy(request).await }
     };
     let job = follow(json, async || {
@@ -155,11 +155,9 @@ pub(super) async fn run(
 }
 
 fn summary(request: &CopyRequest, done: &JobProgress, seconds: f64, json: bool) {
-    let (source, target, skipped) = (
-        shown(&request.source),
-        shown(&request.target),
-        done.files_skipped,
-    );
+    let source = shown(&request.source);
+    let target = shown(&request.target);
+    let skipped = done.files_skipped;
     let (files, bytes) = if request.dry_run {
         (done.files_total, done.bytes_total)
     } else {

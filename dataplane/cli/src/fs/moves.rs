@@ -60,7 +60,8 @@ pub(super) async fn run(target: &Target, dry_run: bool, json: bool) -> Result<()
         );
         println!("{}", price_line(files_left, bytes_left));
     } else {
-        let (files, size) = (done.files_done, output::size(done.bytes_done));
+        let files = done.files_done;
+        let size = output::size(done.bytes_done);
         println!(
             "moved {files} files, {size} to the {to} store; {files_left} left, {sources_kept} sources kept, {files_hidden} hidden"
         );

@@ -45,7 +45,8 @@ impl FailedUploads {
         };
         let answers =
             stream::iter(topology.workers.iter()).map(|worker| ask(worker.address.clone()));
-        let (mut files, mut complete) = (Vec::new(), Ok(()));
+        let mut files = Vec::new();
+        let mut complete = Ok(());
         for answer in answers.buffer_unordered(PARALLEL).collect::<Vec<_>>().await {
             complete = complete.and(answer.map(|more| files.extend(more)));
         }

@@ -68,7 +68,8 @@ impl RemoteReader {
         let room = STREAMS.try_acquire_many(shares.len() as u32).ok()?;
         let mut calls = Vec::new();
         for (address, pages) in shares {
-            let (mut home, file) = (self.inner.workers.get(address), Some(file.clone().into()));
+            let mut home = self.inner.workers.get(address);
+            let file = Some(file.clone().into());
             calls.push(async move {
                 home.keep(KeepRequest { file, pages })
                     .await

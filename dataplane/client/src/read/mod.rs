@@ -150,7 +150,9 @@ impl RemoteReader {
         let (pending, runs) = self.inner.plan(file, &range);
         for run in runs {
             let is_continued = std::mem::replace(&mut is_continued, true);
-            let (inner, file, ended) = (self.inner.clone(), file.clone(), self.ended.clone());
+            let inner = self.inner.clone();
+            let file = file.clone();
+            let ended = self.ended.clone();
             let homes = homes.cloned();
             tokio::spawn(async move {
                 tokio::select! {

@@ -421,11 +421,13 @@ impl Metadata for FakeMaster {
 
     async fn calls(&self, request: Request<Streaming<v1::CallBatch>>) -> Answer<Self::CallsStream> {
         let (told, answers) = mpsc::unbounded_channel();
-        let (master, mut calls) = (self.clone(), request.into_inner());
+        let master = self.clone();
+        let mut calls = request.into_inner();
         tokio::spawn(async move {
             while let Ok(Some(batch)) = calls.message().await {
                 for call in batch.calls {
-                    let (master, told) = (master.clone(), told.clone());
+                    let master = master.clone();
+                    let told = told.clone();
                     tokio::spawn(async move {
                         let answer = master.answer(call.what.unwrap()).await;
                         let refused = |error| answer::What::Refusal(refusal(&error));

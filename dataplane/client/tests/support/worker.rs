@@ -106,7 +106,8 @@ impl Conduct {
         let size = file.fingerprint.unwrap().size;
         let breaks = self.breaks_after.load(Ordering::Relaxed);
         let end = (request.offset + request.length).min(size);
-        let (mut at, mut messages) = (request.offset, Vec::new());
+        let mut at = request.offset;
+        let mut messages = Vec::new();
         while at < end {
             let next = (at + (1 << 20)).min(end);
             messages.push(Ok(v1::ReadResponse {

@@ -161,7 +161,8 @@ impl Process {
     }
 
     pub(super) fn later(&self, delay: Time, what: Inside, world: &mut World) {
-        let (node, life) = (self.id, self.life);
+        let node = self.id;
+        let life = self.life;
         world.after(delay, Happening::Inside { node, life, what });
     }
 

@@ -22,7 +22,8 @@ const FOUND_WITHIN: u64 = 300;
 #[test]
 fn a_seed_decides_everything() {
     for seed in 0..10 {
-        let (first, second) = (run(seed, None), run(seed, None));
+        let first = run(seed, None);
+        let second = run(seed, None);
         assert_eq!(first.trace, second.trace, "seed {seed}");
         assert_ne!(first.trace, run(seed + 1, None).trace);
     }

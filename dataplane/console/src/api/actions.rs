@@ -28,7 +28,8 @@ pub(crate) enum Action {
 }
 
 pub(crate) async fn run(scope: &Scope, query: &Query, action: Action) -> Result<Outcome> {
-    let (path, metadata_only) = (scope.path(query)?, query.bytes("metadata_only") == b"true");
+    let path = scope.path(query)?;
+    let metadata_only = query.bytes("metadata_only") == b"true";
     let (cluster, dataset) = scope.around(&path)?;
     let leader = cluster.clone();
     let busy = |_| {
@@ -75,13 +76,11 @@ async fn perform(
     path: Bytes,
     metadata_only: bool,
 ) -> Result<String> {
-    let (mut admin, below) = (
-        cluster.admin()?,
-        PathRequest {
-            path: path.clone(),
-            recursive: true,
-        },
-    );
+    let mut admin = cluster.admin()?;
+    let below = PathRequest {
+        path: path.clone(),
+        recursive: true,
+    };
     Ok(match action {
         Action::Sync => {
             let done = admin.sync(below).await?.into_inner();

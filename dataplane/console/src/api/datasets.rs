@@ -98,10 +98,8 @@ pub(crate) async fn overview(scope: &Scope, query: &Query) -> Result<Overview> {
 }
 
 pub(crate) async fn list(scope: &Scope, query: &Query) -> Result<Paged<DatasetRow>> {
-    let (mut rows, name) = (
-        rows(&Snapshot::all(&scope.clusters, Detail::None).await),
-        query.text("name"),
-    );
+    let mut rows = rows(&Snapshot::all(&scope.clusters, Detail::None).await);
+    let name = query.text("name");
     rows.retain(|row| row.name.contains(name.trim()));
     paged(rows, query)
 }
@@ -114,7 +112,8 @@ pub(crate) async fn details(scope: &Scope, query: &Query) -> Result<DatasetDetai
         .iter()
         .find(|it| it.dataset.path == dataset.path)
         .expect("it is of this cluster");
-    let (mut problems, mut warmups) = (problems::of_dataset(&snapshot, observed), Vec::new());
+    let mut problems = problems::of_dataset(&snapshot, observed);
+    let mut warmups = Vec::new();
     if snapshot.failure.is_some() {
         problems.extend(problems::of_cluster(&snapshot));
     } else if !dataset.warmups.is_empty() {

@@ -84,7 +84,8 @@ fn place(place: &explanation::Place, size: u64) -> Place {
 /// `typed`: its name, or `NAMESPACE/NAME`.
 async fn pod(scope: &Scope, typed: &str) -> Result<Explained> {
     let (namespace, name) = typed.split_once('/').unwrap_or((&scope.namespace, typed));
-    let (mut explained, mut advice) = (Explained::default(), None);
+    let mut explained = Explained::default();
+    let mut advice = None;
     for cluster in &scope.clusters {
         for dataset in &cluster.datasets {
             for pod in &dataset.pods {

@@ -58,10 +58,8 @@ pub(crate) fn empty(scope: &Scope, path: &[u8]) -> Files {
 }
 
 pub(crate) async fn browse(scope: &Scope, query: &Query) -> Result<Files> {
-    let (path, after) = (
-        scope.path(query)?,
-        Bytes::copy_from_slice(query.bytes("cursor")),
-    );
+    let path = scope.path(query)?;
+    let after = Bytes::copy_from_slice(query.bytes("cursor"));
     let mut files = empty(scope, &path);
     let Ok((cluster, dataset)) = scope.around(&path) else {
         // Above the Datasets, the tree has names of other tenants.
@@ -125,10 +123,8 @@ fn glob_of(typed: &str) -> Option<String> {
     let plain = format!("*{}*", globset::escape(name).replace('\\', r"\\"));
     // The masters ignore the case of ASCII letters only.
     let either_case = plain.chars().map(|letter| {
-        let (lower, upper) = (
-            letter.to_lowercase().to_string(),
-            letter.to_uppercase().to_string(),
-        );
+        let lower = letter.to_lowercase().to_string();
+        let upper = letter.to_uppercase().to_string();
         if letter.is_ascii() || lower == upper {
             letter.to_string()
         } else {
@@ -173,7 +169,9 @@ fn filters(query: &Query) -> Result<SearchRequest> {
 
 /// The cursor is the position of a cluster, followed by the cursor of its masters.
 pub(crate) async fn search(scope: &Scope, query: &Query) -> Result<Files> {
-    let (path, mut request, cursor) = (scope.path(query)?, filters(query)?, query.bytes("cursor"));
+    let path = scope.path(query)?;
+    let mut request = filters(query)?;
+    let cursor = query.bytes("cursor");
     let (first, rest) = cursor.split_at(
         cursor
             .iter()

@@ -21,7 +21,8 @@ const PAGE: usize = 50;
 
 /// The page that a query asks for, or the last one.
 fn paged<T>(rows: Vec<T>, query: &Query) -> Result<Paged<T>> {
-    let (total, pages) = (rows.len(), rows.len().div_ceil(PAGE).max(1));
+    let total = rows.len();
+    let pages = rows.len().div_ceil(PAGE).max(1);
     let page = query
         .value("page", "a number", |text| text.parse().ok())?
         .unwrap_or(1)

@@ -30,7 +30,8 @@ fn add_conditions(findings: &mut Vec<Finding>, subject: &str, id: &str, conditio
 }
 
 pub(super) fn of_cluster(snapshot: &Snapshot) -> Vec<Finding> {
-    let (cluster, mut findings) = (snapshot.cluster, Vec::new());
+    let cluster = snapshot.cluster;
+    let mut findings = Vec::new();
     if snapshot.failure.is_some() && !cluster.is_missing {
         findings.push(finding(
             cluster.name.clone(),
@@ -56,10 +57,8 @@ pub(super) fn of_cluster(snapshot: &Snapshot) -> Vec<Finding> {
 }
 
 pub(super) fn of_dataset(snapshot: &Snapshot, observed: &Observed) -> Vec<Finding> {
-    let (title, id) = (
-        observed.dataset.title(),
-        encode(observed.dataset.path.as_bytes()),
-    );
+    let title = observed.dataset.title();
+    let id = encode(observed.dataset.path.as_bytes());
     let mut findings = Vec::new();
     for problem in &snapshot.problems {
         let path = problem.object.path();

@@ -166,7 +166,8 @@ impl<'a> Snapshot<'a> {
     /// Keeps what the caller may see of a report. Returns the request for the activity of that.
     fn arrange(&mut self, mut report: ReportResponse) -> ActivityRequest {
         self.problems = forebay_health::problems(&report);
-        let (find, mut request) = (self.cluster.finder(), ActivityRequest::default());
+        let find = self.cluster.finder();
+        let mut request = ActivityRequest::default();
         for (mount, usage) in take(&mut report.mounts)
             .into_iter()
             .zip(take(&mut report.usage))

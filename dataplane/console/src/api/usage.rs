@@ -53,7 +53,8 @@ async fn each_day(
     first: u32,
     mut take: impl FnMut(u32, usize, UsageRow),
 ) -> Result<()> {
-    let (find, mut next) = (cluster.finder(), Some(first));
+    let find = cluster.finder();
+    let mut next = Some(first);
     while let Some(since_day) = next {
         let paths = cluster
             .datasets
@@ -71,10 +72,8 @@ async fn each_day(
             .iter()
             .filter_map(|row| Some((find(&row.path)?, row)))
         {
-            let (rates, traffic) = (
-                Rates::of(&row.uri, &cluster.prices),
-                row.traffic.unwrap_or_default(),
-            );
+            let rates = Rates::of(&row.uri, &cluster.prices);
+            let traffic = row.traffic.unwrap_or_default();
             sums.entry((row.day, at)).or_default().add(&UsageRow {
                 name: String::new(),
                 traffic,
@@ -102,11 +101,9 @@ pub(crate) async fn usage(scope: &Scope, query: &Query) -> Result<Usage> {
         name,
         ..UsageRow::default()
     };
-    let (month, mut rows, mut namespaces) = (
-        (today + 1).saturating_sub(MONTH),
-        Vec::new(),
-        BTreeMap::new(),
-    );
+    let month = (today + 1).saturating_sub(MONTH);
+    let mut rows = Vec::new();
+    let mut namespaces = BTreeMap::new();
     (usage.total, usage.days) = (
         named("total".to_owned()),
         (first..=today).map(|day| named(date(day))).collect(),
@@ -143,10 +140,8 @@ pub(crate) async fn usage(scope: &Scope, query: &Query) -> Result<Usage> {
         })
         .await?;
         for ((row, unread), observed) in sums.into_iter().zip(datasets) {
-            let (namespace, cached_bytes) = (
-                &observed.dataset.namespace,
-                observed.sum(cached_outside_of_claims),
-            );
+            let namespace = &observed.dataset.namespace;
+            let cached_bytes = observed.sum(cached_outside_of_claims);
             let remedy = if namespace.is_empty() {
                 "--option 'cache_rules=**:ttl=7d'"
             } else if observed.dataset.is_claim {
@@ -221,11 +216,9 @@ pub(crate) async fn csv(scope: &Scope, query: &Query) -> Result<String> {
             // New columns come last.
             let [counts @ .., read, missed] = row.traffic.counts().map(|count| count.to_string());
             let counts = counts.join(",");
-            let (hours, spent, saved) = (
-                row.cached_byte_hours,
-                row.spent_dollars,
-                row.saved_at_most_dollars,
-            );
+            let hours = row.cached_byte_hours;
+            let spent = row.spent_dollars;
+            let saved = row.saved_at_most_dollars;
             // Writing to a string cannot fail.
             let _ = write!(
                 text,

@@ -176,15 +176,13 @@ pub(super) fn job_row(started_ns: i64, progress: &JobProgress) -> JobRow {
 pub(crate) async fn jobs(scope: &Scope, query: &Query) -> Result<Paged<JobRow>> {
     let mut rows = Vec::new();
     for cluster in &scope.clusters {
-        let (jobs, find) = (
-            cluster
-                .admin()?
-                .jobs(JobsRequest {})
-                .await?
-                .into_inner()
-                .jobs,
-            cluster.finder(),
-        );
+        let jobs = cluster
+            .admin()?
+            .jobs(JobsRequest {})
+            .await?
+            .into_inner()
+            .jobs;
+        let find = cluster.finder();
         for job in jobs {
             let dataset = find(&String::from_utf8_lossy(&job.subject))
                 .filter(|_| OF_ONE_MOUNT.contains(&&*job.kind))

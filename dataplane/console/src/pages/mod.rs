@@ -167,7 +167,8 @@ fn files_head(view: &Files, query: &Query) -> Markup {
 
 /// The links to the next page and to the one before. `trail` has the cursors of the last pages.
 fn more(view: &Files, query: &Query, label: &str) -> Markup {
-    let (cursor, trail) = (encode(query.bytes("cursor")), query.text("trail"));
+    let cursor = encode(query.bytes("cursor"));
+    let trail = query.text("trail");
     let trail: Vec<_> = trail.split(',').collect();
     let previous = query
         .and("trail", trail[1..].join(",").as_bytes())
@@ -314,7 +315,8 @@ pub(crate) fn usage(view: &Usage, query: &Query) -> Markup {
         format: dollars,
         axis: chart::decimal,
     };
-    let (total, traffic) = (&view.total, view.total.traffic);
+    let total = &view.total;
+    let traffic = view.total.traffic;
     let body = html! {
         div.tiles {
             (tile("Spent", &dollars(total.spent_dollars), "on requests and egress"))

@@ -36,14 +36,12 @@ pub fn share_of_known(part: u64, whole: u64, is_partial: bool) -> String {
 
 /// Amounts below ten cents get two more digits.
 pub fn dollars(amount: f64) -> String {
-    let (sign, digits) = (
-        if amount <= -0.000_05 { "-" } else { "" },
-        if (0.000_05..0.1).contains(&amount.abs()) {
-            4
-        } else {
-            2
-        },
-    );
+    let sign = if amount <= -0.000_05 { "-" } else { "" };
+    let digits = if (0.000_05..0.1).contains(&amount.abs()) {
+        4
+    } else {
+        2
+    };
     format!("{sign}${:.digits$}", amount.abs())
 }
 

@@ -32,7 +32,8 @@ pub struct Row {
 /// The rows of a listing from `offset` on: `.`, `..`, then the names. Offsets are positions, and the
 /// snapshot never changes, so they are stable. `root` is shown as [`Ino::ROOT`], and as its own parent.
 pub fn rows(listing: &Listing, root: Ino, offset: u64) -> impl Iterator<Item = Result<Row>> {
-    let (dir, parent) = (listing.directory.ino, listing.parent);
+    let dir = listing.directory.ino;
+    let parent = listing.parent;
     let outer = |ino| if ino == root { Ino::ROOT } else { ino };
     let parent = if dir == root { dir } else { parent };
     let dots = [(outer(dir), &b"."[..]), (outer(parent), &b".."[..])];

@@ -367,7 +367,8 @@ fn lock_of(row: FlockRow) -> Option<Lock> {
 }
 
 fn encode(node: Ino, noted: Noted) -> DraftRow {
-    let (snapshot, counts) = (noted.snapshot, noted.counts);
+    let snapshot = noted.snapshot;
+    let counts = noted.counts;
     let record = snapshot.record;
     // A row needs an open. `pending` says that this process counts as a writer.
     let own = u64::from(counts.opens == 0);

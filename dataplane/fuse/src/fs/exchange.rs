@@ -63,10 +63,8 @@ impl<B: Backing> Fs<B> {
         if exchange.begun.is_some_and(|begun| begun.serial.is_none()) {
             return self.exchange_by_renames(one, other, exchange).await;
         }
-        let (first, second) = (
-            self.place(one.0, one.1).await?,
-            self.place(other.0, other.1).await?,
-        );
+        let first = self.place(one.0, one.1).await?;
+        let second = self.place(other.0, other.1).await?;
         let volume = self.volume();
         let (mount, is_scratch) = volume.mount_of(first.0).await?;
         if volume.mount_of(second.0).await?.0 != mount {
@@ -121,10 +119,8 @@ impl<B: Backing> Fs<B> {
             )
             .await
         };
-        let (mut step, mut failure) = (
-            begun.unwrap_or(0),
-            Failure::of(Code::Internal, "an exchange has failed"),
-        );
+        let mut step = begun.unwrap_or(0);
+        let mut failure = Failure::of(Code::Internal, "an exchange has failed");
         while step < RENAMES {
             match take(step).await {
                 Ok(()) if step + 1 == RENAMES => return Ok(()),

@@ -108,7 +108,8 @@ impl<B: Backing> Fs<B> {
     pub fn new(vfs: Vfs, root: MountRoot, passthrough: bool, metrics: Metrics) -> Fs<B> {
         let vfs = Arc::new(vfs);
         let reading = Arc::new(Reading::new(vfs.clone(), passthrough, metrics.clone()));
-        let (parts, dirty) = ((Nodes::default(), None), metrics.pending.clone());
+        let parts = (Nodes::default(), None);
+        let dirty = metrics.pending.clone();
         Fs {
             drafts: OpenDrafts::new((vfs.clone(), None, 0), parts, reading.clone(), dirty),
             vfs,
@@ -469,7 +470,8 @@ impl<B: Backing> Fs<B> {
         let Some(writing) = &self.writing else {
             return Vec::new();
         };
-        let (leased, now) = (writing.leased.lock(), Instant::now());
+        let leased = writing.leased.lock();
+        let now = Instant::now();
         links::names_of(name)
             .filter(|name| leased.may_have((parent, name), now))
             .collect()
@@ -502,7 +504,8 @@ impl<B: Backing> Fs<B> {
         if is_mutable(node)
             && let Some(attr) = self.volume().draft_attr(id(node))
         {
-            let (value, valid) = (Attr { ino: node, ..attr }, Duration::ZERO);
+            let value = Attr { ino: node, ..attr };
+            let valid = Duration::ZERO;
             return Ok(Leased { value, valid });
         }
         self.look_at(self.inode_of(node)?, |at| self.getattr_at(node, at))

@@ -418,7 +418,8 @@ impl<B: Backing> Fs<B> {
         let sweep = async {
             loop {
                 sleep(SWEEP).await;
-                let (drafts, is_known) = (self.drafts.clone(), is_known.clone());
+                let drafts = self.drafts.clone();
+                let is_known = is_known.clone();
                 let _ = tokio::task::spawn_blocking(move || {
                     let in_use =
                         |node| drafts.volume.draft_mode(id(node)).is_some() || is_known(node);

@@ -104,7 +104,9 @@ impl<B: Backing> Fs<B> {
         call: LockCall,
         waits: Option<impl Future<Output = ()>>,
     ) -> Result<Outdated> {
-        let (writing, node, request) = (self.locking()?, call.node, call.request);
+        let writing = self.locking()?;
+        let node = call.node;
+        let request = call.request;
         let is_waiting = waits.is_some();
         let mut signal = pin!(async {
             match waits {
@@ -118,7 +120,8 @@ impl<B: Backing> Fs<B> {
                 && held.kind != request.kind
         };
         if request.family == LockFamily::Posix {
-            let (handle, owner) = (call.handle, request.owner);
+            let handle = call.handle;
+            let owner = request.owner;
             writing.lockers.lock().insert(Locker {
                 handle,
                 node,

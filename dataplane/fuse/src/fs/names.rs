@@ -253,10 +253,8 @@ impl<B: Backing> Fs<B> {
         thread: u32,
     ) -> Result<()> {
         self.move_lease(from, to);
-        let (from, to) = (
-            self.place(from.0, from.1).await?,
-            self.place(to.0, to.1).await?,
-        );
+        let from = self.place(from.0, from.1).await?;
+        let to = self.place(to.0, to.1).await?;
         if !request.is_repeated() {
             return self
                 .move_name(&from, &to, no_replace, request, thread)

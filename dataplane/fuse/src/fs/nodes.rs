@@ -288,7 +288,8 @@ mod tests {
         let file = tempfile::tempfile().unwrap();
         let settings = Settings::create(&file, [true, false]).unwrap();
         let nodes = Nodes::open(file.try_clone().unwrap()).unwrap();
-        let (old, new) = (nodes.node(Ino(7)), nodes.allocate());
+        let old = nodes.node(Ino(7));
+        let new = nodes.allocate();
         assert!(is_mutable(old) && is_mutable(new) && nodes.ino(new).is_none());
         nodes.set(old, Ino(8));
         nodes.set(old, Ino(9));

@@ -128,7 +128,8 @@ impl<B: Backing> OpenDrafts<B> {
     /// Continues with a draft of a predecessor. [`OpenDrafts::start`] has to follow.
     pub(super) fn resume(&self, left: Left) -> io::Result<()> {
         let Left { node, noted } = left;
-        let (counts, snapshot) = (noted.counts, noted.snapshot);
+        let counts = noted.counts;
+        let snapshot = noted.snapshot;
         if !snapshot.is_changed && !snapshot.is_superseded && snapshot.record.attr.ino != Ino(0) {
             self.nodes.set(node, snapshot.record.attr.ino);
         }
@@ -154,7 +155,8 @@ impl<B: Backing> OpenDrafts<B> {
         self.kernel.get_or_init(|| kernel);
         for (node, entry) in self.table.lock().iter_mut() {
             let spare = entry.spare.take();
-            let (this, node) = (self.clone(), *node);
+            let this = self.clone();
+            let node = *node;
             tokio::spawn(async move {
                 if let Some(writer) = spare {
                     let _ = writer.close().await;

@@ -144,7 +144,8 @@ fn is_file(links: &OwnedFd, number: u32) -> bool {
 /// Whether a mount of a process shows the file system at `mount_point`. `None`: that mount is detached.
 fn is_mount_of(process: u32, mount: u64, mount_point: &Path) -> Option<bool> {
     let table = fs::read(format!("/proc/{process}/mountinfo")).ok()?;
-    let (table, id) = (String::from_utf8_lossy(&table), format!("{mount} "));
+    let table = String::from_utf8_lossy(&table);
+    let id = format!("{mount} ");
     let line = table.lines().find(|line| line.starts_with(&id))?;
     Some(match MountTable::read().ok()?.at(mount_point) {
         Some(own) => line.split(' ').nth(2) == Some(&own.device.0),
@@ -177,7 +178,8 @@ mod tests {
 
     #[test]
     fn each_thread_has_its_own_process() {
-        let (own, parent) = (std::process::id(), std::os::unix::process::parent_id());
+        let own = std::process::id();
+        let parent = std::os::unix::process::parent_id();
         let link = fs::read_link("/proc/thread-self").unwrap();
         let thread = link.file_name().unwrap().to_str().unwrap().parse().unwrap();
         let found = [thread, thread, own, parent, thread, u32::MAX, 0].map(process_of);

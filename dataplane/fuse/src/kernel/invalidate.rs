@@ -198,9 +198,12 @@ impl Invalidator {
         let changes: Vec<_> = first.into_iter().chain(waiting.take(most)).collect();
         let mut is_all = false;
         let mut barriers = Vec::new();
-        let (fs, device) = (&self.mount.fs, &self.mount.device);
-        let (mut inodes, mut parents) = (BTreeSet::new(), BTreeSet::new());
-        let (mut names, mut files) = (Vec::new(), Vec::new());
+        let fs = &self.mount.fs;
+        let device = &self.mount.device;
+        let mut inodes = BTreeSet::new();
+        let mut parents = BTreeSet::new();
+        let mut names = Vec::new();
+        let mut files = Vec::new();
         for change in changes {
             let is_known = self.mount.is_alone && matches!(change, Invalidation::OwnEntry(..));
             match change {
@@ -253,7 +256,8 @@ impl Invalidator {
 
     /// The notifications for a name that has changed.
     fn about_name(&self, parent: Ino, name: &Name) -> Vec<Vec<u8>> {
-        let (fs, name) = (&self.mount.fs, name.as_bytes());
+        let fs = &self.mount.fs;
+        let name = name.as_bytes();
         if fs.is_writable() {
             let leased = fs.leased(parent, name).into_iter();
             return leased.map(|name| expire_name(parent, name)).collect();

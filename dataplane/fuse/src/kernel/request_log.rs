@@ -59,7 +59,8 @@ impl RequestLog {
     ) -> io::Result<(Arc<RequestLog>, Vec<Logged>)> {
         let next = file.metadata()?.len().div_ceil(SLOT as u64).max(INBOXES);
         file.set_len(offset(next))?;
-        let (mut awaited, mut free) = (BTreeMap::new(), Vec::new());
+        let mut awaited = BTreeMap::new();
+        let mut free = Vec::new();
         // Backwards: a request that is also in an inbox has its own slot already.
         for slot in (0..next).rev() {
             let mut head = [0; WRITE_HEAD];

@@ -67,8 +67,9 @@ pub(crate) fn start(
     let mut left = left.unwrap_or_default();
     let repeated = Arc::new(Barrier::new(THREADS as usize));
     for number in 0..THREADS {
-        let (session, left, repeated) =
-            (session.clone(), std::mem::take(&mut left), repeated.clone());
+        let session = session.clone();
+        let left = std::mem::take(&mut left);
+        let repeated = repeated.clone();
         thread::Builder::new()
             .name(format!("fuse-{number}"))
             .spawn(move || {
@@ -144,10 +145,8 @@ impl Session {
                     _ => return Err(error),
                 },
             };
-            let (head, rest) = (
-                &head[..length.min(WRITE_HEAD)],
-                &rest[..length.saturating_sub(WRITE_HEAD)],
-            );
+            let head = &head[..length.min(WRITE_HEAD)];
+            let rest = &rest[..length.saturating_sub(WRITE_HEAD)];
             head.clone_into(&mut message);
             if !request::is_write(head) {
                 message.extend_from_slice(rest);

@@ -12,14 +12,13 @@ use tokio::{task::spawn_blocking, time::timeout};
 
 /// Serves on `socket` until shutdown. Mounts only at `staging/VOLUME/NAME`, as the kubelet stages volumes.
 pub fn serve(socket: &Path, staging: &Path, shutdown: &Shutdown) -> io::Result<()> {
-    let (listener, staging, tasks) = (
-        Listener::bind(socket)?,
-        staging.to_owned(),
-        shutdown.clone(),
-    );
+    let listener = Listener::bind(socket)?;
+    let staging = staging.to_owned();
+    let tasks = shutdown.clone();
     shutdown.spawn(async move {
         loop {
-            let (socket, staging) = (listener.accept().await, staging.clone());
+            let socket = listener.accept().await;
+            let staging = staging.clone();
             tasks.spawn(async move {
                 loop {
                     match timeout(TIMEOUT, respond(&socket, &staging)).await {

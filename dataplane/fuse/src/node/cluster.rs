@@ -28,7 +28,8 @@ impl Cluster {
     /// Waits until this node may serve a volume, so that no pod starts before it can read.
     pub(super) async fn await_ticket(&self, volume: &str) -> Result<()> {
         let ask = || {
-            let (mut metadata, volume) = (self.master.metadata(), volume.to_owned());
+            let mut metadata = self.master.metadata();
+            let volume = volume.to_owned();
             async move { metadata.await_ticket(AwaitTicketRequest { volume }).await }
         };
         self.master.retrying("ticket", ask).await.map(drop)

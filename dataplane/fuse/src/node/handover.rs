@@ -38,7 +38,8 @@ impl Handover {
     /// What a predecessor left.
     pub(super) fn open(keeper: &KeeperClient, id: &str) -> anyhow::Result<Handover> {
         let [device, file] = keeper_names(id).map(|name| keeper.get(&name));
-        let (device, file) = (device?.context("no mount")?, file?.context("no record")?);
+        let device = device?.context("no mount")?;
+        let file = file?.context("no record")?;
         let file = File::from(file);
         let HandoverRecord {
             volume,
@@ -77,7 +78,8 @@ impl Handover {
 
     /// Leaves it with the keeper.
     pub(super) async fn leave_with(&self, keeper: &KeeperClient) -> io::Result<()> {
-        let (device, file) = (self.device.try_clone()?, self.file.try_clone()?);
+        let device = self.device.try_clone()?;
+        let file = self.file.try_clone()?;
         let [device_name, file_name] = keeper_names(&self.volume.id);
         // The mount last: without it, the file is useless.
         keeper.put(&file_name, file.into()).await;

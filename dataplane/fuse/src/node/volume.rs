@@ -298,7 +298,8 @@ impl Served {
     }
 
     pub(super) fn set_group(&self, group: u32) -> io::Result<()> {
-        let (volume, group) = (Some(self.volume.clone()), Some(group));
+        let volume = Some(self.volume.clone());
+        let group = Some(group);
         handover::write(
             &self.record,
             &HandoverRecord {

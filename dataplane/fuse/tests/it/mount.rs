@@ -410,7 +410,8 @@ fn concurrent_opens_of_one_file_agree_on_its_mode() {
     f.local.set_usual(Conduct::Partial);
     std::thread::scope(|scope| {
         for thread in 0..8usize {
-            let (f, inodes) = (&f, &inodes);
+            let f = &f;
+            let inodes = &inodes;
             scope.spawn(move || {
                 for round in 0..200usize {
                     let n = (round * 7 + thread) % inodes.len();

@@ -317,7 +317,8 @@ async fn a_truncation_takes_effect_while_the_file_is_copied_for_its_upload() {
         is_superseded: false,
         author: None,
     };
-    let (volume, id) = (f.fs.volume(), DraftId(1));
+    let volume = f.fs.volume();
+    let id = DraftId(1);
     let writer = volume.resume(id, snapshot, 1).unwrap().remove(0);
     // The first change waits for the figures of the quotas.
     writer.write(0, b"x").await.unwrap();

@@ -98,7 +98,8 @@ impl Directory {
 
     /// `whole_tree`: what every tenant gets beside its windows.
     fn replace(&self, access: GatewayAccess, whole_tree: impl Fn() -> Option<Tree>) {
-        let (mut keys, mut new) = (self.keys.write(), HashMap::new());
+        let mut keys = self.keys.write();
+        let mut new = HashMap::new();
         for given in access.tenants {
             let tenant = Tenant::new(given.name, given.windows, whole_tree());
             for key in given.keys {

@@ -181,12 +181,11 @@ pub(super) async fn object(
     api: &Api,
     request: S3Request<dto::CopyObjectInput>,
 ) -> Answer<dto::CopyObjectOutput> {
-    let (exchange, input) = (Exchange::of(&request.extensions), &request.input);
+    let exchange = Exchange::of(&request.extensions);
+    let input = &request.input;
     let bucket = api.bucket(exchange.key()?, &input.bucket).await?;
-    let (place, from) = (
-        api.to_change(&bucket, exchange.key()?, &input.key).await?,
-        source(exchange, &input.copy_source)?,
-    );
+    let place = api.to_change(&bucket, exchange.key()?, &input.key).await?;
+    let from = source(exchange, &input.copy_source)?;
     let replaces = |directive| {
         request
             .headers
@@ -267,7 +266,8 @@ pub(super) async fn part(
     api: &Api,
     request: S3Request<dto::UploadPartCopyInput>,
 ) -> Answer<dto::UploadPartCopyOutput> {
-    let (exchange, input) = (Exchange::of(&request.extensions), &request.input);
+    let exchange = Exchange::of(&request.extensions);
+    let input = &request.input;
     let bucket = api.bucket(exchange.key()?, &input.bucket).await?;
     let place = api.to_change(&bucket, exchange.key()?, &input.key).await?;
     let part = (input.upload_id.as_str(), part_number(input.part_number)?);

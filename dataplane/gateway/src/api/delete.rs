@@ -48,7 +48,8 @@ pub(super) async fn one(
     api: &Api,
     request: S3Request<dto::DeleteObjectInput>,
 ) -> Answer<dto::DeleteObjectOutput> {
-    let (caller, input) = (Exchange::of(&request.extensions).key()?, request.input);
+    let caller = Exchange::of(&request.extensions).key()?;
+    let input = request.input;
     let bucket = api.bucket(caller, &input.bucket).await?;
     if input.if_match.is_some() {
         return Err(conditional());
@@ -66,7 +67,8 @@ pub(super) async fn many(
     api: &Api,
     request: S3Request<dto::DeleteObjectsInput>,
 ) -> Answer<dto::DeleteObjectsOutput> {
-    let (caller, input) = (Exchange::of(&request.extensions).key()?, request.input);
+    let caller = Exchange::of(&request.extensions).key()?;
+    let input = request.input;
     let bucket = &api.bucket(caller, &input.bucket).await?;
     require_writable(caller)?;
     if input.delete.objects.len() > MAX_KEYS {
@@ -79,9 +81,11 @@ pub(super) async fn many(
         async move { (delete(api, (bucket, caller), &object).await, object) }.boxed()
     });
     let mut outcomes = stream::iter(deletions.collect::<Vec<_>>()).buffered(AT_ONCE);
-    let (mut deleted, mut errors) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut errors = Vec::new();
     while let Some((outcome, object)) = outcomes.next().await {
-        let (key, version_id) = (Some(object.key), object.version_id);
+        let key = Some(object.key);
+        let version_id = object.version_id;
         match outcome {
             Ok(()) if input.delete.quiet == Some(true) => {}
             Ok(()) => deleted.push(dto::DeletedObject {

@@ -92,7 +92,8 @@ impl Api {
         (bucket, key): (&str, &str),
         read: &Read,
     ) -> S3Result<Found> {
-        let (bucket, mut attempts) = (self.bucket(exchange.key()?, bucket).await?, 0);
+        let bucket = self.bucket(exchange.key()?, bucket).await?;
+        let mut attempts = 0;
         loop {
             attempts += 1;
             let (path, object) = self.object(&bucket, exchange.key()?, key).await?;
@@ -192,7 +193,8 @@ pub(super) async fn get(
     api: &Api,
     request: S3Request<dto::GetObjectInput>,
 ) -> Answer<dto::GetObjectOutput> {
-    let (exchange, input) = (Exchange::of(&request.extensions), request.input);
+    let exchange = Exchange::of(&request.extensions);
+    let input = request.input;
     require_null(input.version_id.as_deref())?;
     let conditions = Conditions {
         if_match: input.if_match,
@@ -236,7 +238,8 @@ pub(super) async fn head(
     api: &Api,
     request: S3Request<dto::HeadObjectInput>,
 ) -> Answer<dto::HeadObjectOutput> {
-    let (exchange, input) = (Exchange::of(&request.extensions), request.input);
+    let exchange = Exchange::of(&request.extensions);
+    let input = request.input;
     require_null(input.version_id.as_deref())?;
     let conditions = Conditions {
         if_match: input.if_match,
@@ -272,7 +275,8 @@ pub(super) async fn attributes(
     api: &Api,
     request: S3Request<dto::GetObjectAttributesInput>,
 ) -> Answer<dto::GetObjectAttributesOutput> {
-    let (exchange, input) = (Exchange::of(&request.extensions), request.input);
+    let exchange = Exchange::of(&request.extensions);
+    let input = request.input;
     require_null(input.version_id.as_deref())?;
     let found = api
         .read(exchange, (&input.bucket, &input.key), &Read::default())

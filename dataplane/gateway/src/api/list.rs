@@ -130,7 +130,8 @@ impl Query {
         let mut since_ns = start.since_ns;
         let bucket = api.bucket(exchange.key()?, bucket).await?;
         exchange.reserve(self.limit as u32 * ENTRY_BYTES).await?;
-        let (mut entries, mut is_truncated) = (Vec::<KeyEntry>::new(), false);
+        let mut entries = Vec::<KeyEntry>::new();
+        let mut is_truncated = false;
         let windows: Vec<_> = bucket
             .windows(&self.prefix)
             .filter(|_| self.limit > 0)
@@ -195,7 +196,8 @@ pub(super) async fn second_version(
     api: &Api,
     request: S3Request<dto::ListObjectsV2Input>,
 ) -> Answer<dto::ListObjectsV2Output> {
-    let (exchange, input) = (Exchange::of(&request.extensions), request.input);
+    let exchange = Exchange::of(&request.extensions);
+    let input = request.input;
     let query = Query::new(
         input.prefix,
         input.delimiter,
@@ -237,7 +239,8 @@ pub(super) async fn first_version(
     api: &Api,
     request: S3Request<dto::ListObjectsInput>,
 ) -> Answer<dto::ListObjectsOutput> {
-    let (exchange, input) = (Exchange::of(&request.extensions), request.input);
+    let exchange = Exchange::of(&request.extensions);
+    let input = request.input;
     let query = Query::new(
         input.prefix,
         input.delimiter,
@@ -266,7 +269,8 @@ pub(super) async fn versions(
     api: &Api,
     request: S3Request<dto::ListObjectVersionsInput>,
 ) -> Answer<dto::ListObjectVersionsOutput> {
-    let (exchange, input) = (Exchange::of(&request.extensions), request.input);
+    let exchange = Exchange::of(&request.extensions);
+    let input = request.input;
     let query = Query::new(
         input.prefix,
         input.delimiter,

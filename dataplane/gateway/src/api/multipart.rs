@@ -24,7 +24,8 @@ pub(super) async fn create(
     request: S3Request<dto::CreateMultipartUploadInput>,
 ) -> Answer<dto::CreateMultipartUploadOutput> {
     let headers = headers::of_request(&request)?;
-    let (caller, input) = (Exchange::of(&request.extensions).key()?, request.input);
+    let caller = Exchange::of(&request.extensions).key()?;
+    let input = request.input;
     let bucket = api.bucket(caller, &input.bucket).await?;
     let place = api.to_change(&bucket, caller, &input.key).await?;
     require_file(&place)?;
@@ -92,13 +93,12 @@ pub(super) async fn complete(
     api: &Api,
     request: S3Request<dto::CompleteMultipartUploadInput>,
 ) -> Answer<dto::CompleteMultipartUploadOutput> {
-    let (caller, input) = (Exchange::of(&request.extensions).key()?, request.input);
+    let caller = Exchange::of(&request.extensions).key()?;
+    let input = request.input;
     let bucket = api.bucket(caller, &input.bucket).await?;
     let place = api.to_change(&bucket, caller, &input.key).await?;
-    let (mut parts, condition) = (
-        named(input.multipart_upload)?,
-        conditions::of_write(&request.headers)?,
-    );
+    let mut parts = named(input.multipart_upload)?;
+    let condition = conditions::of_write(&request.headers)?;
     match api.objects.parts(&place.path, &input.upload_id).await {
         Ok(uploaded) => compare(&mut parts, &uploaded)?,
         // An earlier attempt may have completed it, or the store does not say.
@@ -143,7 +143,8 @@ pub(super) async fn abort(
     api: &Api,
     request: S3Request<dto::AbortMultipartUploadInput>,
 ) -> Answer<dto::AbortMultipartUploadOutput> {
-    let (caller, input) = (Exchange::of(&request.extensions).key()?, request.input);
+    let caller = Exchange::of(&request.extensions).key()?;
+    let input = request.input;
     let bucket = api.bucket(caller, &input.bucket).await?;
     let place = api.to_change(&bucket, caller, &input.key).await?;
     api.objects
@@ -157,13 +158,12 @@ pub(super) async fn list_parts(
     api: &Api,
     request: S3Request<dto::ListPartsInput>,
 ) -> Answer<dto::ListPartsOutput> {
-    let (caller, input) = (Exchange::of(&request.extensions).key()?, request.input);
+    let caller = Exchange::of(&request.extensions).key()?;
+    let input = request.input;
     let bucket = api.bucket(caller, &input.bucket).await?;
     let place = api.to_change(&bucket, caller, &input.key).await?;
-    let (limit, after) = (
-        page_size(input.max_parts)?,
-        input.part_number_marker.unwrap_or(0),
-    );
+    let limit = page_size(input.max_parts)?;
+    let after = input.part_number_marker.unwrap_or(0);
     let mut parts = api
         .objects
         .parts(&place.path, &input.upload_id)
@@ -197,7 +197,8 @@ pub(super) async fn list(
     api: &Api,
     request: S3Request<dto::ListMultipartUploadsInput>,
 ) -> Answer<dto::ListMultipartUploadsOutput> {
-    let (caller, input) = (Exchange::of(&request.extensions).key()?, request.input);
+    let caller = Exchange::of(&request.extensions).key()?;
+    let input = request.input;
     let bucket = api.bucket(caller, &input.bucket).await?;
     let query = Query::new(
         input.prefix,

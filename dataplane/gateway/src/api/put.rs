@@ -72,7 +72,8 @@ async fn receive<T>(
     mut checksums: Checksums,
     mut draft: Option<&mut ObjectDraft>,
 ) -> S3Result<HeaderMap> {
-    let (inflow, mut received) = (&Exchange::of(&request.extensions).inflow, 0);
+    let inflow = &Exchange::of(&request.extensions).inflow;
+    let mut received = 0;
     let wrong_size = || {
         s3_error!(
             IncompleteBody,
@@ -177,13 +178,12 @@ pub(super) async fn object(
     mut request: S3Request<dto::PutObjectInput>,
 ) -> Answer<dto::PutObjectOutput> {
     let body = request.input.body.take();
-    let (caller, input) = (Exchange::of(&request.extensions).key()?, &request.input);
+    let caller = Exchange::of(&request.extensions).key()?;
+    let input = &request.input;
     let bucket = api.bucket(caller, &input.bucket).await?;
     let place = api.to_change(&bucket, caller, &input.key).await?;
-    let (size, checksums) = (
-        announced_size(&request.headers)?,
-        Checksums::announced(&request.headers)?,
-    );
+    let size = announced_size(&request.headers)?;
+    let checksums = Checksums::announced(&request.headers)?;
     let mut draft = api
         .start_object(&place, size, new_object(&request, &place)?)
         .await?;
@@ -205,13 +205,12 @@ pub(super) async fn part(
     mut request: S3Request<dto::UploadPartInput>,
 ) -> Answer<dto::UploadPartOutput> {
     let body = request.input.body.take();
-    let (caller, input) = (Exchange::of(&request.extensions).key()?, &request.input);
+    let caller = Exchange::of(&request.extensions).key()?;
+    let input = &request.input;
     let bucket = api.bucket(caller, &input.bucket).await?;
     let place = api.to_change(&bucket, caller, &input.key).await?;
-    let (size, checksums) = (
-        announced_size(&request.headers)?,
-        Checksums::announced(&request.headers)?,
-    );
+    let size = announced_size(&request.headers)?;
+    let checksums = Checksums::announced(&request.headers)?;
     let part = (input.upload_id.as_str(), part_number(input.part_number)?);
     let mut draft = api
         .objects

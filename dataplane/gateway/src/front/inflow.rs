@@ -43,10 +43,8 @@ impl Inflow {
 
     /// `hash`: the SHA-256 that the body must have, unless `s3s` sees to that.
     pub(super) fn meter(self: &Arc<Self>, body: Incoming, hash: Option<Vec<u8>>) -> Body {
-        let (size, hashing) = (
-            body.size_hint(),
-            hash.map(|hash| Box::new((Hasher::new(&SHA256), hash))),
-        );
+        let size = body.size_hint();
+        let hashing = hash.map(|hash| Box::new((Hasher::new(&SHA256), hash)));
         let frames = stream::try_unfold(
             (self.clone(), body, hashing),
             async |(inflow, mut body, mut hashing)| {

@@ -153,10 +153,8 @@ impl S3Route for Lenient {
     }
 
     async fn call(&self, request: S3Request<Body>) -> S3Result<S3Response<Body>> {
-        let (key, mut head) = (
-            request.credentials.ok_or_else(super::unsigned)?.access_key,
-            Request::new(()).into_parts().0,
-        );
+        let key = request.credentials.ok_or_else(super::unsigned)?.access_key;
+        let mut head = Request::new(()).into_parts().0;
         (head.method, head.uri, head.headers, head.extensions) = (
             request.method,
             request.uri,

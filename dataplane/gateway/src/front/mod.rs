@@ -213,7 +213,8 @@ impl Front {
             service.set_validation(AnyName);
             service
         };
-        let (mut service, mut second) = (builder(), builder());
+        let mut service = builder();
+        let mut second = builder();
         second.set_route(Ahead(api.clone()));
         let second = second.build();
         service.set_route(Lenient {
@@ -299,7 +300,8 @@ impl Front {
         let (mut head, body) = request.into_parts();
         let region = screen::require_safe(&head)?;
         head.extensions.insert(exchange.clone());
-        let (mut service, mut hash) = (&self.service, None);
+        let mut service = &self.service;
+        let mut hash = None;
         if region.is_some_and(|region| lenient::has_odd_region(&head, &region)) {
             match Box::pin(lenient::verify(service, &head)).await? {
                 Ok(key) => lenient::unsign(&mut head, key, None)?,

@@ -149,7 +149,8 @@ impl Server {
     }
 
     async fn serve(&self, line: &mut Line) -> io::Result<()> {
-        let (_active, shared) = (self.active.token(), line.shared.clone());
+        let _active = self.active.token();
+        let shared = line.shared.clone();
         let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
             let may_keep_body = request.headers().contains_key(EXPECT);
             if may_keep_body && request.body().is_end_stream() {
@@ -157,7 +158,8 @@ impl Server {
             }
             // Connections take turns while others wait.
             let is_last = self.crowd.load(Relaxed) > 0;
-            let (front, busy) = (self.front.clone(), shared.start_request());
+            let front = self.front.clone();
+            let busy = shared.start_request();
             async move {
                 let mut response = front.answer(request, busy).await;
                 if is_last || may_keep_body && !response.status().is_success() {

@@ -44,7 +44,8 @@ pub(crate) fn claims_in(meta: &Meta, spec: &MountSpec) -> Vec<(Claim, String)> {
 
 /// Never ends.
 pub(crate) async fn keep_counting(context: JobContext) {
-    let (mut counted, mut pause) = (BTreeMap::new(), LEAST_PAUSE);
+    let mut counted = BTreeMap::new();
+    let mut pause = LEAST_PAUSE;
     loop {
         sleep(pause).await;
         let began = Instant::now();

@@ -28,7 +28,8 @@ pub(crate) async fn activity(
     request: ActivityRequest,
 ) -> Result<ActivityResponse> {
     let mounts = BTreeSet::from_iter(request.mounts);
-    let (meta, claims) = (term.namespace.meta(), claims_at(term, request.claims));
+    let meta = term.namespace.meta();
+    let claims = claims_at(term, request.claims);
     // A claim is a part of its mount, and must not count twice.
     let is_wanted = |part: &Part| match part {
         (mount, None) => mounts.contains(&mount.0),
@@ -124,7 +125,8 @@ pub(crate) async fn activity(
 
 /// The claims with these paths.
 fn claims_at(term: &LeaderTerm, paths: Vec<String>) -> BTreeMap<Part, String> {
-    let (paths, mut found) = (BTreeSet::from_iter(paths), BTreeMap::new());
+    let paths = BTreeSet::from_iter(paths);
+    let mut found = BTreeMap::new();
     for (id, mount) in term.mounts.rows() {
         let claims = claims_in(term.namespace.meta(), &mount.spec).into_iter();
         let wanted = claims.filter(|(_, path)| paths.contains(path));

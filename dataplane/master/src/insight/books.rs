@@ -81,9 +81,11 @@ impl Books {
             }
         }
         for of_mount in readings.chunk_by(|a, b| a.part.0 == b.part.0) {
-            let (mount, claims) = (&of_mount[0], &of_mount[1..]);
+            let mount = &of_mount[0];
+            let claims = &of_mount[1..];
             // Days are added up by path, so that of a mount has only what is outside of its claims.
-            let (mut traffic, mut cached_bytes) = (mount.traffic, mount.cached_bytes);
+            let mut traffic = mount.traffic;
+            let mut cached_bytes = mount.cached_bytes;
             for claim in claims {
                 traffic = traffic.since(&claim.traffic);
                 cached_bytes = cached_bytes.saturating_sub(claim.cached_bytes);

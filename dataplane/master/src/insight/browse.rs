@@ -24,7 +24,8 @@ struct Content {
 
 impl Content {
     fn of(meta: &Meta, attr: &Attr, most: usize) -> Result<Content> {
-        let (mut files, mut left) = (Vec::new(), most);
+        let mut files = Vec::new();
+        let mut left = most;
         let mut visit = |attr: &Attr| {
             if attr.kind != FileKind::Directory {
                 let Attr {
@@ -52,7 +53,8 @@ impl Content {
 /// Each directory gets an equal share of what the earlier ones have left of [`FILES_BELOW`].
 fn contents(meta: &Meta, entries: &[Attr]) -> Result<Vec<Content>> {
     let is_directory = |attr: &&Attr| attr.kind == FileKind::Directory;
-    let (mut left, mut contents) = (FILES_BELOW + PAGE, Vec::new());
+    let mut left = FILES_BELOW + PAGE;
+    let mut contents = Vec::new();
     for (at, attr) in entries.iter().enumerate() {
         let directories = entries[at..].iter().filter(is_directory).count();
         let content = Content::of(meta, attr, left / directories.max(1))?;

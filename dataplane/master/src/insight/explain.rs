@@ -22,7 +22,8 @@ const PLACES: usize = 32;
 const DEAR_LISTING: usize = 10;
 
 pub(crate) async fn explain(term: &LeaderTerm, path: &[u8]) -> Result<Explanation> {
-    let (found, meta) = (term.namespace.resolve(path).await?, term.namespace.meta());
+    let found = term.namespace.resolve(path).await?;
+    let meta = term.namespace.meta();
     if found.attr.kind == FileKind::Directory {
         return explain_directory(term, found.attr.ino).await;
     }
@@ -40,7 +41,8 @@ pub(crate) async fn explain(term: &LeaderTerm, path: &[u8]) -> Result<Explanatio
     let settings = CacheSettings::of(&spec).unwrap_or_default();
     let mut sharing = meta.mounts();
     sharing.retain(|(_, row)| is_within(row.spec.path.as_bytes(), settings.root.as_bytes()));
-    let (homes, mut held) = (homes(&term.fleet, &file), cached(term, vec![file.id]).await);
+    let homes = homes(&term.fleet, &file);
+    let mut held = cached(term, vec![file.id]).await;
     let mut places = Vec::new();
     let mut names = Roster::read(term.workers(), meta, Instant::now())?.names();
     for worker in term.workers().usage_by_worker(
@@ -55,7 +57,8 @@ pub(crate) async fn explain(term: &LeaderTerm, path: &[u8]) -> Result<Explanatio
             Some(held) if held.cached_bytes >= file.size() => None,
             Some(_) => obstacle(&worker, &settings, meta.policy().is_some()),
         };
-        let (held, is_home) = (answer.unwrap_or_default(), homes.contains(&worker.info.id));
+        let held = answer.unwrap_or_default();
+        let is_home = homes.contains(&worker.info.id);
         if is_home || held.cached_bytes > 0 || obstacle.is_some() {
             places.push(Place {
                 worker: names.remove(&worker.info.id).unwrap_or_default(),

@@ -70,10 +70,8 @@ impl Ledger {
 
     /// Never ends.
     pub(crate) async fn run(self: Arc<Self>) {
-        let (mut committed, mut exporter) = (
-            Instant::now(),
-            Exporter::new(self.context.metrics.datasets.clone()),
-        );
+        let mut committed = Instant::now();
+        let mut exporter = Exporter::new(self.context.metrics.datasets.clone());
         loop {
             sleep(READ_INTERVAL).await;
             self.export(&mut exporter);
@@ -89,8 +87,10 @@ impl Ledger {
 
     /// The books, with everything that was reported so far.
     pub(super) fn books(&self) -> MutexGuard<'_, Books> {
-        let (workers, rows) = (self.context.fleet.workers(), self.mounts.rows());
-        let (mut traffic, usage) = (workers.take_traffic(), workers.usage(Instant::now()));
+        let workers = self.context.fleet.workers();
+        let rows = self.mounts.rows();
+        let mut traffic = workers.take_traffic();
+        let usage = workers.usage(Instant::now());
         let mut claims = BTreeMap::new();
         for (mount, prefix, new) in self.mounts.requests.take_by_directory() {
             let row = || self.context.namespace.meta().mount(mount);
@@ -126,7 +126,8 @@ impl Ledger {
     }
 
     fn export(&self, exporter: &mut Exporter) {
-        let (totals, meta) = (self.books().totals.clone(), self.context.namespace.meta());
+        let totals = self.books().totals.clone();
+        let meta = self.context.namespace.meta();
         let usage = self.context.fleet.workers().usage(Instant::now());
         let mounts = self.mounts.rows().into_iter().map(|(mount, row)| {
             let listed = meta.usage(mount).unwrap_or_default();
@@ -158,10 +159,8 @@ impl Ledger {
 
     pub(crate) async fn daily(&self, request: DailyUsageRequest) -> Result<DailyUsageResponse> {
         let _stable = self.committing.read().await;
-        let (open, meta) = (
-            self.books().open_days(),
-            self.context.namespace.meta().clone(),
-        );
+        let open = self.books().open_days();
+        let meta = self.context.namespace.meta().clone();
         let read = move || {
             let paths: BTreeSet<_> = request.paths.iter().map(String::as_str).collect();
             let is_wanted = |row: &DailyUsage| {
@@ -172,7 +171,8 @@ impl Ledger {
             let [first, last] = [paths.first(), paths.last()]
                 .map(|path| path.map_or(&b""[..], |path| path.as_bytes()));
             let prefix = &first[..first.iter().zip(last).take_while(|(a, b)| a == b).count()];
-            let (today, mut answer) = (day_of(now_ns()), DailyUsageResponse::default());
+            let today = day_of(now_ns());
+            let mut answer = DailyUsageResponse::default();
             for day in request
                 .since_day
                 .max(today.saturating_sub(DailyUsage::KEPT))..=today

@@ -124,7 +124,9 @@ impl Drain {
 impl Work for Drain {
     /// Moves scratch files and hands over cached ones, and then those that the worker goes on to get.
     async fn run(&self, job: &Job) -> Result<()> {
-        let (mut since, mut last, mut attempts) = (0, Topology::default(), 0);
+        let mut since = 0;
+        let mut last = Topology::default();
+        let mut attempts = 0;
         loop {
             let (begun, (source, homes)) = (Instant::now(), self.parties()?);
             if homes != last {

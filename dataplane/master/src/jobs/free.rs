@@ -100,7 +100,8 @@ pub(crate) async fn free(
 
 /// The mounts at and below a directory, unless it is a part of another.
 fn whole_mounts(namespace: &Namespace, start: &Resolved) -> Result<Option<Vec<MountId>>> {
-    let (meta, ino) = (namespace.meta(), start.attr.ino);
+    let meta = namespace.meta();
+    let ino = start.attr.ino;
     let Some((state, path)) = meta.dir_state(ino)?.zip(meta.path(ino)?) else {
         return Ok(None);
     };
@@ -117,7 +118,8 @@ fn whole_mounts(namespace: &Namespace, start: &Resolved) -> Result<Option<Vec<Mo
 }
 
 async fn free_mounts(fleet: &Fleet, mounts: &[MountId], freed: &Mutex<Freed>) -> Result<()> {
-    let (workers, mut result) = (fleet.workers().live(Instant::now()), Ok(()));
+    let workers = fleet.workers().live(Instant::now());
+    let mut result = Ok(());
     for MountId(mount) in mounts.iter().copied() {
         let calls: Vec<_> = workers
             .iter()

@@ -150,9 +150,11 @@ impl MasterContext {
         let mounts = Arc::new(mounts);
         let shutdown = self.shutdown.part();
 
-        let (replaced, proposer_of) = (mounts.clone(), proposer.clone());
+        let replaced = mounts.clone();
+        let proposer_of = proposer.clone();
         let configured = CancellationToken::new();
-        let (done, upgrade_of) = (configured.clone(), upgrade.clone());
+        let done = configured.clone();
+        let upgrade_of = upgrade.clone();
         shutdown.spawn(async move {
             replaced
                 .configure_later(&*proposer_of, &*upgrade_of, delayed)
@@ -203,7 +205,8 @@ impl MasterContext {
             proposer: proposer.clone(),
         };
         shutdown.spawn(expiry.run());
-        let (jobs, namespace) = (stores.jobs.clone(), stores.namespace.clone());
+        let jobs = stores.jobs.clone();
+        let namespace = stores.namespace.clone();
         let context = JobContext {
             jobs,
             namespace: namespace.clone(),

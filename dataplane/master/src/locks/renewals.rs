@@ -147,7 +147,8 @@ mod tests {
 
     #[test]
     fn no_renewal_is_confirmed_between_the_decision_to_expire_and_its_commit() {
-        let (renewals, start) = (Renewals::new(Duration::from_secs(30)), Instant::now());
+        let renewals = Renewals::new(Duration::from_secs(30));
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let live = HashSet::from([SESSION]);
         assert!(
@@ -170,8 +171,10 @@ mod tests {
     #[test]
     fn locks_of_a_silent_session_last_until_they_are_in_the_way() {
         use forebay_types::{Ino, LockFamily, LockKind, LockedFile, Name};
-        let (renewals, start) = (Renewals::new(Duration::from_secs(30)), Instant::now());
-        let (live, late) = (HashSet::from([SESSION]), start + Duration::from_mins(10));
+        let renewals = Renewals::new(Duration::from_secs(30));
+        let start = Instant::now();
+        let live = HashSet::from([SESSION]);
+        let late = start + Duration::from_mins(10);
         let file = LockedFile {
             dir: Ino(1),
             name: Name::new("f").unwrap(),
@@ -186,7 +189,8 @@ mod tests {
 
     #[test]
     fn a_call_that_its_client_has_given_up_is_refused() {
-        let (renewals, now) = (Renewals::new(Duration::from_secs(30)), Instant::now());
+        let renewals = Renewals::new(Duration::from_secs(30));
+        let now = Instant::now();
         let calls = [(2, 1), (1, 1), (3, 3), (2, 1), (3, 3)];
         let accepted = calls.map(|call| renewals.renew(SESSION, call, now).is_ok());
         assert_eq!(accepted, [true, true, true, false, true]);

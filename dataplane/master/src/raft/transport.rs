@@ -96,7 +96,8 @@ impl Peers {
             queue: Arc::default(),
             data_dir: self.data_dir.clone(),
         };
-        let (own, alive) = (link.clone(), ended.clone().drop_guard());
+        let own = link.clone();
+        let alive = ended.clone().drop_guard();
         self.runtime.spawn(async move {
             tokio::select! {
                 () = ended.cancelled() => {}

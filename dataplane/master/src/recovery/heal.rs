@@ -85,7 +85,8 @@ impl Healer<'_> {
             changes: AccessPolicy::default(),
             signing_key: SigningKey(forebay_seal::generate()?),
         };
-        let (building, cluster) = (rebuild.clone(), self.cluster.to_owned());
+        let building = rebuild.clone();
+        let cluster = self.cluster.to_owned();
         let level = Level(request.level).min(Level::HIGHEST);
         blocking(move || match backup {
             Some((source, manifest)) => building

@@ -18,7 +18,8 @@ impl OtherMasters {
     /// Never ends.
     pub(crate) async fn watch(self: Arc<Self>, proposer: Arc<Proposer>, peers: Arc<Peers>) {
         loop {
-            let (leader, members) = (proposer.raft().status().leader, proposer.raft().members());
+            let leader = proposer.raft().status().leader;
+            let members = proposer.raft().members();
             let others = members.iter().filter(|member| member.id != leader);
             let answers = join_all(others.map(async |it| (it.id, peers.hello(it.id).await))).await;
             let disks = answers.iter().filter_map(|(node, answer)| {

@@ -37,10 +37,12 @@ impl Reporter {
     /// Fails unless this master leads.
     pub(crate) async fn report(&self) -> Result<ReportResponse> {
         let term = self.leadership.confirmed_term().await?;
-        let (meta, now) = (term.namespace.meta(), Instant::now());
+        let meta = term.namespace.meta();
+        let now = Instant::now();
         let of_mounts = usage::of_mounts(&term, &self.authorizer, now).await?;
         let roster = Roster::read(term.workers(), meta, now)?;
-        let (mut names, mut workers) = (roster.names(), term.workers().report(now));
+        let mut names = roster.names();
+        let mut workers = term.workers().report(now);
         workers.retain_mut(|report| {
             let worker = report.worker.clone().unwrap_or_default();
             let name = names.remove(&WorkerId(worker.id));

@@ -63,7 +63,8 @@ pub(super) async fn of_mounts(
     authorizer: &Authorizer,
     now: Instant,
 ) -> Result<v1::ReportResponse> {
-    let (meta, mut report) = (term.namespace.meta(), v1::ReportResponse::default());
+    let meta = term.namespace.meta();
+    let mut report = v1::ReportResponse::default();
     let lost = lost_files(&term.context, now).await?;
     let mut reported = term.workers().usage(now);
     let mut tenants = Tenants {

@@ -224,7 +224,8 @@ impl Admin for AdminService {
             (address.parse::<Address>()).map_err(|why| Error::new(Code::InvalidArgument, why))?;
         let entry = Entry::new(who, "add master", &address);
         let _level_stays = term.upgrade.hold().await;
-        let (raft, level) = (self.proposer.raft(), term.upgrade.level());
+        let raft = self.proposer.raft();
+        let level = term.upgrade.level();
         let node = membership::add(raft, &self.dialer, &term.cluster, level, &address).await;
         entry.close(&node);
         Ok(Response::new(v1::AddMasterResponse { node: node? }))
@@ -276,7 +277,8 @@ impl Admin for AdminService {
         request: Request<v1::CopyRequest>,
     ) -> std::result::Result<Response<v1::Job>, Status> {
         self.metrics.call("Copy");
-        let (term, who) = (self.settled_term().await?, caller_name(&request));
+        let term = self.settled_term().await?;
+        let who = caller_name(&request);
         Ok(Response::new(
             copy::ensure(&term.stores, who, request.into_inner()).await?,
         ))
@@ -347,7 +349,8 @@ impl Admin for AdminService {
     ) -> std::result::Result<Response<v1::SetGatewayAccessResponse>, Status> {
         self.metrics.call("SetGatewayAccess");
         let term = self.leadership.confirmed_term().await?;
-        let (who, tenants) = (caller_name(&request), request.get_ref().tenants.len());
+        let who = caller_name(&request);
+        let tenants = request.get_ref().tenants.len();
         if term.announced.set_gateway_access(request.into_inner()) {
             tracing::info!(
                 who,

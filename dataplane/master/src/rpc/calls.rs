@@ -128,7 +128,8 @@ impl Calls {
 
     fn start(&mut self, calls: Vec<v1::Call>, answers: &mut Vec<v1::Answer>) {
         let mut reads = Vec::new();
-        let (mut ids, mut commands) = (Vec::new(), Vec::new());
+        let mut ids = Vec::new();
+        let mut commands = Vec::new();
         for call in calls {
             let Some(what) = call.what else {
                 let error = Error::new(
@@ -161,7 +162,8 @@ impl Calls {
                 seen: operation.seen,
                 seen_source: operation.seen_source,
             };
-            let (with_directory, user) = (operation.with_directory, operation.user);
+            let with_directory = operation.with_directory;
+            let user = operation.user;
             match operation_from_wire(operation) {
                 Ok((request, op)) => {
                     self.metrics.call(op.kind());
@@ -177,7 +179,8 @@ impl Calls {
                         },
                     };
                     if let Some(through) = self.source.through(&op, origin) {
-                        let (source, hub) = (self.source.clone(), self.hub.clone());
+                        let source = self.source.clone();
+                        let hub = self.hub.clone();
                         let may_rekey = with_directory && matches!(op, Op::Rename { .. });
                         let answer = async move {
                             let intent = Intent::Request {
@@ -218,7 +221,8 @@ impl Calls {
             }
         }
         if !commands.is_empty() {
-            let (proposer, source) = (self.proposer.clone(), self.source.clone());
+            let proposer = self.proposer.clone();
+            let source = self.source.clone();
             let outcomes = async move {
                 let replies = proposer.propose_all(commands).await;
                 let lost = || Error::new(Code::Internal, "an operation without an outcome");
@@ -254,7 +258,9 @@ impl Calls {
                 );
             }
         };
-        let (begun, count, mut rest) = (Instant::now(), reads.len(), Vec::new());
+        let begun = Instant::now();
+        let count = reads.len();
+        let mut rest = Vec::new();
         let threads = MAX_THREADS.saturating_sub(self.spread.len());
         for (id, what) in reads {
             if matches!(what, Request::Lookup(_) | Request::GetAttr(_))
@@ -288,10 +294,8 @@ impl Calls {
         // Each thread gets at least as much work as was done here, so that waking it pays.
         let share = (count - rest.len()).max(rest.len().div_ceil(threads.max(1)));
         while !rest.is_empty() {
-            let (tree, reads) = (
-                tree.clone(),
-                rest.split_off(rest.len().saturating_sub(share)),
-            );
+            let tree = tree.clone();
+            let reads = rest.split_off(rest.len().saturating_sub(share));
             self.spread.push(spawn_blocking(move || {
                 let attempt = |read: Read| {
                     let result = at_once(&tree, &read.1);

@@ -100,10 +100,8 @@ impl Insight for InsightService {
     ) -> Result<Response<v1::SearchResponse>, Status> {
         self.metrics.call("Search");
         let is_passed_on = wants_any_voter(&request);
-        let (source, request) = (
-            self.leadership.source(is_passed_on).await?,
-            request.into_inner(),
-        );
+        let source = self.leadership.source(is_passed_on).await?;
+        let request = request.into_inner();
         let turn = self.turn_of(&request).await?;
         if !is_passed_on && let Some(answer) = self.search_on_follower(request.clone()).await {
             return Ok(answer);

@@ -81,7 +81,8 @@ async fn to_the_end<T: Send + 'static, F: Future<Output = Result<T>> + Send + 's
 impl Keys for KeyService {
     async fn list(&self, request: Request<v1::ListKeysRequest>) -> Answer<v1::ListKeysResponse> {
         self.metrics.call("ListKeys");
-        let (node, asked) = (node_of(&request), request.into_inner());
+        let node = node_of(&request);
+        let asked = request.into_inner();
         let term = self.admit(node, Need::Read, &asked.path, false).await?;
         Ok(Response::new(
             Box::pin(list(&term.namespace, &asked)).await?,
@@ -98,7 +99,8 @@ impl Keys for KeyService {
 
     async fn prepare(&self, request: Request<v1::PrepareRequest>) -> Answer<v1::PrepareResponse> {
         self.metrics.call("PrepareKey");
-        let (node, asked) = (node_of(&request), request.into_inner());
+        let node = node_of(&request);
+        let asked = request.into_inner();
         let term = self
             .admit(node, Need::Write, &asked.path, asked.upload.is_empty())
             .await?;
@@ -115,7 +117,8 @@ impl Keys for KeyService {
 
     async fn publish(&self, request: Request<v1::PublishKeyRequest>) -> Answer<v1::KeyEntry> {
         self.metrics.call("PublishKey");
-        let (node, asked) = (node_of(&request), request.into_inner());
+        let node = node_of(&request);
+        let asked = request.into_inner();
         let term = self.admit(node, Need::Write, &asked.path, false).await?;
         let publish = async |term: Arc<LeaderTerm>| {
             let asked = asked;
@@ -137,7 +140,8 @@ impl Keys for KeyService {
         request: Request<v1::DescribeKeyRequest>,
     ) -> Answer<v1::KeyDescription> {
         self.metrics.call("DescribeKey");
-        let (node, asked) = (node_of(&request), request.into_inner());
+        let node = node_of(&request);
+        let asked = request.into_inner();
         let term = self.admit(node, Need::Read, &asked.path, false).await?;
         Ok(Response::new(
             term.keys.describe(&asked.path, Ino(asked.ino)).await?,
@@ -154,7 +158,8 @@ impl Keys for KeyService {
 
     async fn copy(&self, request: Request<v1::CopyKeyRequest>) -> Answer<v1::KeyEntry> {
         self.metrics.call("CopyKey");
-        let (node, asked) = (node_of(&request), request.into_inner());
+        let node = node_of(&request);
+        let asked = request.into_inner();
         self.admit(node.clone(), Need::Read, &asked.source, false)
             .await?;
         let adds = matches!(asked.what, Some(v1::copy_key_request::What::Object(_)));
@@ -185,7 +190,8 @@ impl Keys for KeyService {
 
     async fn create_directory(&self, request: Request<v1::KeyPath>) -> Answer<v1::KeyChanged> {
         self.metrics.call("CreateKeyDirectory");
-        let (node, path) = (node_of(&request), request.into_inner().path);
+        let node = node_of(&request);
+        let path = request.into_inner().path;
         let term = self.admit(node, Need::Write, &path, true).await?;
         to_the_end(term, |term| async move {
             term.keys.create_directory(&path).await
@@ -227,7 +233,8 @@ impl Keys for KeyService {
         request: Request<v1::CompleteUploadRequest>,
     ) -> Answer<v1::KeyEntry> {
         self.metrics.call("CompleteUpload");
-        let (node, mut asked) = (node_of(&request), request.into_inner());
+        let node = node_of(&request);
+        let mut asked = request.into_inner();
         let name = asked.name.take().unwrap_or_default();
         let term = self.admit_upload(node, &name).await?;
         let complete =
@@ -237,7 +244,8 @@ impl Keys for KeyService {
 
     async fn abort_upload(&self, request: Request<v1::UploadName>) -> Answer<v1::KeyChanged> {
         self.metrics.call("AbortUpload");
-        let (node, name) = (node_of(&request), request.into_inner());
+        let node = node_of(&request);
+        let name = request.into_inner();
         let term = self.admit_upload(node, &name).await?;
         uploads(&term).abort(&name).await?;
         Ok(changed())
@@ -248,10 +256,8 @@ impl Keys for KeyService {
         request: Request<v1::ListPartsRequest>,
     ) -> Answer<v1::ListPartsResponse> {
         self.metrics.call("ListParts");
-        let (node, name) = (
-            node_of(&request),
-            request.into_inner().name.unwrap_or_default(),
-        );
+        let node = node_of(&request);
+        let name = request.into_inner().name.unwrap_or_default();
         let term = self.admit(node, Need::Read, &name.path, false).await?;
         let parts = uploads(&term).parts(&name).await?;
         Ok(Response::new(v1::ListPartsResponse { parts }))
@@ -262,7 +268,8 @@ impl Keys for KeyService {
         request: Request<v1::ListUploadsRequest>,
     ) -> Answer<v1::ListUploadsResponse> {
         self.metrics.call("ListUploads");
-        let (node, asked) = (node_of(&request), request.into_inner());
+        let node = node_of(&request);
+        let asked = request.into_inner();
         let term = self.admit(node, Need::Read, &asked.path, false).await?;
         let uploads = uploads(&term).list(&asked.path, &asked.prefix).await?;
         Ok(Response::new(v1::ListUploadsResponse { uploads }))

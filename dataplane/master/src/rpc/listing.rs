@@ -138,7 +138,9 @@ impl Listing {
             return;
         }
         self.left -= limit as u64;
-        let (namespace, dir, setting) = (self.namespace.clone(), self.dir, self.setting);
+        let namespace = self.namespace.clone();
+        let dir = self.dir;
+        let setting = self.setting;
         let reading = spawn_blocking(move || {
             if setting.has_tags {
                 return namespace.read_tagged(dir, after.as_ref(), limit, setting.mount);

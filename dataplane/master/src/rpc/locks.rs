@@ -285,7 +285,8 @@ impl locks_server::Locks for LockService {
         request: Request<v1::LocksEnabledRequest>,
     ) -> std::result::Result<Response<v1::LocksEnabledResponse>, Status> {
         self.metrics.call("LocksEnabled");
-        let (node, dir) = (node_of(&request), Ino(request.get_ref().dir));
+        let node = node_of(&request);
+        let dir = Ino(request.get_ref().dir);
         let v1::LocksEnabledRequest {
             or_below,
             is_mounting,

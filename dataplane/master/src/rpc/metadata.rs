@@ -196,7 +196,8 @@ impl Metadata for MetadataService {
         let level = Level(request.get_ref().level);
         admit_version(level, format!("the FUSE host {name}"))?;
         let presence = term.upgrade.hosts.enter(name, level);
-        let (authorizer, mut filter) = (self.authorizer.clone(), WatchFilter::default());
+        let authorizer = self.authorizer.clone();
+        let mut filter = WatchFilter::default();
         let hub = self.hub.clone();
         let changes = hub.subscribe(session, level, term.shutdown.clone());
         let mut lost_below = term
@@ -239,7 +240,8 @@ impl Metadata for MetadataService {
         request: Request<v1::HoldRequest>,
     ) -> Result<Response<v1::HoldResponse>, Status> {
         self.metrics.call("Hold");
-        let (node, mut report) = (node_of(&request), request.into_inner());
+        let node = node_of(&request);
+        let mut report = request.into_inner();
         let term = self.leadership.confirmed_term().await?;
         if let Some(node) = self.authorizer.restrict(node.as_deref()) {
             report.dirs.retain(|dir| {
@@ -258,7 +260,8 @@ impl Metadata for MetadataService {
         request: Request<v1::BehaviorRequest>,
     ) -> Result<Response<v1::BehaviorResponse>, Status> {
         self.metrics.call("Behavior");
-        let (node, ino) = (node_of(&request), Ino(request.get_ref().ino));
+        let node = node_of(&request);
+        let ino = Ino(request.get_ref().ino);
         let term = self.leadership.confirmed_term().await?;
         self.admit(node, ino).await?;
         let meta = term.namespace.meta();
@@ -374,7 +377,8 @@ impl Metadata for MetadataService {
         request: Request<v1::XattrsRequest>,
     ) -> Result<Response<v1::XattrsResponse>, Status> {
         self.metrics.call("Xattrs");
-        let (node, ino) = (node_of(&request), Ino(request.get_ref().ino));
+        let node = node_of(&request);
+        let ino = Ino(request.get_ref().ino);
         let term = self.leadership.confirmed_term().await?;
         self.admit(node, ino).await?;
         let details = term.namespace.meta().details(ino).map_err(Error::from)?;
@@ -389,7 +393,8 @@ impl Metadata for MetadataService {
         self.metrics.call("Following");
         let node = node_of(&request);
         let asked = request.into_inner();
-        let (ino, count) = (Ino(asked.ino), asked.count as usize);
+        let ino = Ino(asked.ino);
+        let count = asked.count as usize;
         let term = self.leadership.confirmed_term().await?;
         let node = self.authorizer.restrict(node.as_deref());
         if let Some(node) = &node {

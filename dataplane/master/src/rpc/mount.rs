@@ -15,7 +15,8 @@ pub(super) async fn mount(
     spec: MountSpec,
     before: &Before,
 ) -> Result<MountId> {
-    let (path, mut gains_store) = (spec.path.clone(), false);
+    let path = spec.path.clone();
+    let mut gains_store = false;
     if let Some((id, old)) = term.mounts.at(&path) {
         if !old.spec.same_store(&spec) {
             // Or a new leader would not know which workers still have the old settings.

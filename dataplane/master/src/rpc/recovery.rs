@@ -41,7 +41,8 @@ impl RecoveryService {
         spec: &MountSpec,
         keep: u32,
     ) -> error::Result<v1::StoreBackupResponse> {
-        let (store, meta) = ((self.under_stores)(spec)?, term.namespace.meta());
+        let store = (self.under_stores)(spec)?;
+        let meta = term.namespace.meta();
         store.probe().await?;
         let (checkpoint, manifest) = self.checkpoints.reserve()?.write(meta.clone()).await?;
         let store = BackupStore {
@@ -99,7 +100,8 @@ impl Recovery for RecoveryService {
         request: Request<v1::StoreBackupRequest>,
     ) -> Result<Response<v1::StoreBackupResponse>, Status> {
         self.metrics.call("StoreBackup");
-        let (who, request) = (caller_name(&request), request.into_inner());
+        let who = caller_name(&request);
+        let request = request.into_inner();
         let spec = requested_mount(request.store.unwrap_or_default())?;
         let term = self.leadership.confirmed_term().await?;
         let entry = Entry::new(who, "export metadata", &term.cluster);

@@ -87,7 +87,8 @@ impl Registry for RegistryService {
         let node = worker_of(&request);
         let term = self.leadership.term().await?;
         self.authorizer.admit_worker(node.as_deref())?;
-        let (workers, now) = (term.workers(), Instant::now());
+        let workers = term.workers();
+        let now = Instant::now();
         let interval = workers.heartbeat(request.into_inner(), node.as_deref(), now);
         Ok(Response::new(v1::HeartbeatResponse {
             known: interval.is_some(),
@@ -102,7 +103,8 @@ impl Registry for RegistryService {
         request: Request<v1::TopologyRequest>,
     ) -> Result<Response<v1::TopologyResponse>, Status> {
         self.metrics.call("Topology");
-        let (host, node) = (node_of(&request), worker_of(&request));
+        let host = node_of(&request);
+        let node = worker_of(&request);
         let term = self.leadership.term().await?;
         self.authorizer.admit_worker(node.as_deref())?;
         term.publish();

@@ -93,9 +93,11 @@ fn check(
     worker: WorkerId,
     held: Vec<ScratchContent>,
 ) -> Result<v1::CollectResponse> {
-    let (mut garbage, mut unknown) = (meta.garbage(worker, MAX_COLLECTED)?, Vec::new());
+    let mut garbage = meta.garbage(worker, MAX_COLLECTED)?;
+    let mut unknown = Vec::new();
     outbox.spare(&mut garbage);
-    let (era, mut spared) = (meta.era()?, 0);
+    let era = meta.era()?;
+    let mut spared = 0;
     for content in held {
         let is_mounted = meta.mount(content.mount).is_some();
         if is_mounted && meta.has_content(content)? {

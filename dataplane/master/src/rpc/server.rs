@@ -112,7 +112,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_starting_master_tells_a_worker_to_try_again() {
-        let (dialer, shutdown) = (Dialer::new(), Shutdown::new());
+        let dialer = Dialer::new();
+        let shutdown = Shutdown::new();
         let server = Server::bind(&"127.0.0.1:0".parse().unwrap(), dialer.transport())
             .await
             .unwrap();

@@ -103,7 +103,8 @@ impl WriteBackService {
                 .file_ref(found.ino)?
                 .is_some_and(|file| Some(file.fingerprint) == record.stored)
         {
-            let (ino, set) = (found.ino, SetAttr::all_of(&record.attr));
+            let ino = found.ino;
+            let set = SetAttr::all_of(&record.attr);
             for command in [
                 Command::Op(Op::SetAttr { ino, set }),
                 Command::SetDetails { ino, details },
@@ -165,7 +166,8 @@ impl WriteBack for WriteBackService {
         let node = worker_of(&request);
         let asked = request.into_inner();
         let content = ScratchContent::from(asked.content.unwrap_or_default());
-        let (leadership, authorizer) = (&self.leadership, &self.authorizer);
+        let leadership = &self.leadership;
+        let authorizer = &self.authorizer;
         let holder = content.worker;
         let term = admit(leadership, authorizer, node.clone(), holder, &asked.cluster).await?;
         let record = self.admit_record(&term, node.as_deref(), asked.file)?;
@@ -192,9 +194,11 @@ impl WriteBack for WriteBackService {
         request: Request<v1::MovedRequest>,
     ) -> std::result::Result<Response<v1::MovedResponse>, Status> {
         self.metrics.call("Moved");
-        let (term, node) = (self.leadership.confirmed_term().await?, worker_of(&request));
+        let term = self.leadership.confirmed_term().await?;
+        let node = worker_of(&request);
         self.authorizer.admit_worker(node.as_deref())?;
-        let (mount, key) = (MountId(request.get_ref().mount), &request.get_ref().key);
+        let mount = MountId(request.get_ref().mount);
+        let key = &request.get_ref().key;
         let meta = term.namespace.meta();
         if let Some(row) = meta.mount(mount) {
             self.authorizer.admit_to_store(node.as_deref(), &row.spec)?;

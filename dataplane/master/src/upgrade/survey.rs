@@ -82,7 +82,8 @@ mod tests {
     use super::*;
 
     fn process(role: Role, name: &str, level: Option<u32>) -> Process {
-        let (name, level) = (name.to_owned(), level.map(Level));
+        let name = name.to_owned();
+        let level = level.map(Level);
         Process { role, name, level }
     }
 

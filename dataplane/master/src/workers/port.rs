@@ -38,13 +38,12 @@ impl Port {
 
     /// The next worker that may have the credentials of these mounts.
     fn choose(&self, mounts: [u32; 2]) -> Result<WorkerInfo> {
-        let (meta, workers) = (&self.meta, self.fleet.workers());
+        let meta = &self.meta;
+        let workers = self.fleet.workers();
         let rows = mounts.into_iter().filter_map(|id| meta.mount(MountId(id)));
         let isolated: Vec<_> = rows.filter(|mount| mount.spec.is_isolated()).collect();
-        let (mut live, mut none) = (
-            workers.live(Instant::now()),
-            "no worker is registered: start one",
-        );
+        let mut live = workers.live(Instant::now());
+        let mut none = "no worker is registered: start one";
         if let Some(policy) = meta.policy().filter(|_| !isolated.is_empty()) {
             none = "an isolated Dataset is copied only where pods use it: start a pod first";
             live.retain(|worker| {
@@ -105,10 +104,8 @@ impl Workers for Port {
                     task.mount,
                 ])?,
             };
-            let (mut client, messages) = (
-                fleet.copies(&worker),
-                stream::iter([task]).chain(ReceiverStream::new(permits)),
-            );
+            let mut client = fleet.copies(&worker);
+            let messages = stream::iter([task]).chain(ReceiverStream::new(permits));
             let events = fleet
                 .while_live("copy", &worker, client.copy(messages))
                 .await?

@@ -467,7 +467,8 @@ impl Workers {
 
     /// Whether the store of a mount asks a worker to slow down.
     pub(crate) fn is_throttled(&self, mount: MountId) -> bool {
-        let (known, now) = (self.known.lock(), Instant::now());
+        let known = self.known.lock();
+        let now = Instant::now();
         known
             .values()
             .filter(|w| w.is_live(now))

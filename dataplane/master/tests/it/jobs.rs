@@ -48,7 +48,8 @@ async fn every_file_is_loaded_once_by_one_worker() {
     );
     assert_eq!((done.bytes_total, done.bytes_done), (10_000, 10_000));
     assert!(done.listed && done.failures.is_empty());
-    let (a, b) = (a.loaded(), b.loaded());
+    let a = a.loaded();
+    let b = b.loaded();
     assert_eq!(a.len() + b.len(), 1000);
     let keys: BTreeSet<&String> = a.iter().chain(&b).collect();
     assert_eq!(keys.len(), 1000);
@@ -146,7 +147,8 @@ async fn a_lost_workers_files_are_loaded_by_the_next() {
     let b = Worker::start(&cluster, 2, Script::default()).await;
     let done = load(&cluster, request("/", &[])).await;
     assert_eq!((done.files_done, done.files_failed), (2000, 0));
-    let (a, b) = (a.loaded(), b.loaded());
+    let a = a.loaded();
+    let b = b.loaded();
     let keys: BTreeSet<&String> = a.iter().chain(&b).collect();
     assert_eq!(keys.len(), 2000);
     assert!(a.len() <= 100);

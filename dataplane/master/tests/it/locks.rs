@@ -56,7 +56,8 @@ impl Group {
     }
 
     async fn over(dialer: &Dialer, masters: u64, timeout_seconds: u64) -> Group {
-        let (data, store) = (tempfile::tempdir().unwrap(), MemStore::new());
+        let data = tempfile::tempdir().unwrap();
+        let store = MemStore::new();
         store.put("old", "x");
         let stores: Stores = vec![
             ("/w", "never", Arc::new(store)),
@@ -79,7 +80,8 @@ impl Group {
                 lock_timeout_seconds: Some(timeout_seconds),
                 ..config(data.path(), &Vec::new())
             };
-            let (shutdown, mut registry) = (Shutdown::new(), Registry::default());
+            let shutdown = Shutdown::new();
+            let mut registry = Registry::default();
             let started =
                 Master::start_with(config, opener(&stores), dialer, &mut registry, &shutdown);
             (started.await.unwrap(), shutdown)
@@ -148,7 +150,8 @@ impl Group {
 }
 
 async fn resolve(client: &Client, path: &'static str) -> Ino {
-    let (path, ino) = (path.into(), 0);
+    let path = path.into();
+    let ino = 0;
     let found = client
         .calls()
         .resolve(v1::ResolveRequest { path, ino })
@@ -160,7 +163,8 @@ async fn resolve(client: &Client, path: &'static str) -> Ino {
 async fn one_of_many_sessions_gets_a_name_or_a_lock() {
     let group = Group::start(1, 30).await;
     let sessions: Vec<_> = (1..=8).map(|id| group.session(id)).collect();
-    let (old, new) = (name("old"), name("new"));
+    let old = name("old");
+    let new = name("new");
     let unlisted = sessions[0].claim(group.dir, &old).await.unwrap_err();
     assert_eq!(unlisted.code, Code::AlreadyExists);
     for _ in 0..10 {
@@ -182,7 +186,8 @@ async fn one_of_many_sessions_gets_a_name_or_a_lock() {
 async fn a_claim_and_a_mkdir_never_both_succeed() {
     let group = Group::start(1, 30).await;
     let operations = Session::open(&group.client, "test").await.unwrap();
-    let (session, parent) = (group.session(1), group.dir);
+    let session = group.session(1);
+    let parent = group.dir;
     for round in 0..50 {
         let name = name(&round.to_string());
         let access = Access {
@@ -206,7 +211,8 @@ async fn a_claim_and_a_mkdir_never_both_succeed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn waiters_and_repeated_requests_write_nothing_to_the_journal() {
     let group = Group::start(1, 30).await;
-    let (holder, waiter) = (group.session(1), group.session(2));
+    let holder = group.session(1);
+    let waiter = group.session(2);
     assert!(!holder.is_valid());
     assert!(group.gets(&holder, Exclusive, 3).await && holder.holds(0));
     let before = group.quorum().await.committed;
@@ -230,7 +236,8 @@ async fn an_option_keeps_locks_on_their_nodes_but_not_claims() {
     let group = Group::start(1, 30).await;
     let plain = spec("/plain", &[("write", "through"), ("locks", "local")]);
     group.client.mount(&plain).await.unwrap();
-    let (session, plain) = (group.session(1), resolve(&group.client, "/plain").await);
+    let session = group.session(1);
+    let plain = resolve(&group.client, "/plain").await;
     let root = forebay_types::Ino::ROOT;
     for (dir, or_below, is_on) in [
         (group.dir, false, true),
@@ -263,7 +270,8 @@ async fn locks_outlast_the_leader_and_the_client() {
     shutdown.finish().await;
     master.close().await;
 
-    let (successor, other) = (group.session(1), group.session(2));
+    let successor = group.session(1);
+    let other = group.session(2);
     assert!(!group.gets(&other, Shared, 0).await);
     let held = Held {
         locks: vec![group.lock(Exclusive, 0)],
@@ -278,7 +286,9 @@ async fn locks_outlast_the_leader_and_the_client() {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_silent_session_loses_its_rows() {
     let group = Group::start(1, 3).await;
-    let (silent, live, next) = (group.session(1), group.session(2), group.session(3));
+    let silent = group.session(1);
+    let live = group.session(2);
+    let next = group.session(3);
     assert!(group.gets(&live, Exclusive, 1).await);
     assert!(group.gets(&silent, Exclusive, 0).await);
     silent.claim(group.dir, &name("new")).await.unwrap();
@@ -319,7 +329,8 @@ async fn the_next_holder_waits_for_dirty_files_from_before_the_expiry() {
         ..v1::RegisterRequest::default()
     };
     registry.register(request).await.unwrap();
-    let (oldest_ns, mount) = (Arc::new(AtomicI64::new(1)), group.mount.0);
+    let oldest_ns = Arc::new(AtomicI64::new(1));
+    let mount = group.mount.0;
     let reported = oldest_ns.clone();
     let heartbeats = tokio::spawn(async move {
         let mut ticks = tokio::time::interval(std::time::Duration::from_millis(50));
@@ -376,7 +387,8 @@ fn dialer(authority: &Authority, principal: Principal) -> Dialer {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_needs_a_ticket_to_lock_and_none_to_unlock() {
-    let (authority, cluster) = (Authority::generate().unwrap(), "c".to_owned());
+    let authority = Authority::generate().unwrap();
+    let cluster = "c".to_owned();
     let own = dialer(&authority, Principal::Master { cluster, id: 1 });
     let group = Group::over(&own, 1, 30).await;
     let grant = async |tickets: &[(&str, bool)]| {
@@ -393,7 +405,8 @@ async fn a_node_needs_a_ticket_to_lock_and_none_to_unlock() {
             };
             policy.nodes.insert((*node).to_owned(), Arc::new(rights));
         }
-        let (mut admin, policy) = (group.client.admin(), v1::AccessPolicy::from(&policy));
+        let mut admin = group.client.admin();
+        let policy = v1::AccessPolicy::from(&policy);
         admin.set_access_policy(policy).await.unwrap();
     };
     grant(&[("writer", true), ("reader", false)]).await;
@@ -401,7 +414,8 @@ async fn a_node_needs_a_ticket_to_lock_and_none_to_unlock() {
         let dialer = dialer(&authority, Principal::Node(node.to_owned()));
         LockSession::new(Client::new(&dialer, &group.addresses), id)
     };
-    let (yes, no) = (None, Some(Code::PermissionDenied));
+    let yes = None;
+    let no = Some(Code::PermissionDenied);
     for (node, id, expected) in [
         ("writer", 1, [yes, yes, yes, yes]),
         ("reader", 2, [no, no, yes, yes]),

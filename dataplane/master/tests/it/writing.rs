@@ -280,7 +280,8 @@ async fn one_of_a_mkdir_and_two_renames_gets_a_name() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_reaches_the_index_of_catching_up_and_flags_own_changes() {
     let (cluster, _store) = writable().await;
-    let (own, other) = (session(&cluster).await, session(&cluster).await);
+    let own = session(&cluster).await;
+    let other = session(&cluster).await;
     let w = Ino(cluster.resolve("/w").await.unwrap().ino);
     let request = v1::WatchRequest {
         session: own.id().0,
@@ -309,7 +310,8 @@ async fn a_stream_reaches_the_index_of_catching_up_and_flags_own_changes() {
     }
     own.apply(remove(w, "a")).await.unwrap();
     other.apply(remove(w, "b")).await.unwrap();
-    let (index, mut entries) = (catch_up().await, Vec::new());
+    let index = catch_up().await;
+    let mut entries = Vec::new();
     while message.reported < index {
         message = stream.message().await.unwrap().unwrap();
         entries.extend(

@@ -25,7 +25,8 @@ pub(super) fn begin(
     to: Entry,
     is_switched: bool,
 ) -> Result<Reply, Fault> {
-    let (source, target) = (stored(txn, from.0)?, stored(txn, to.0)?);
+    let source = stored(txn, from.0)?;
+    let target = stored(txn, to.0)?;
     let Some(checked) = check(txn, from, to, false)? else {
         return Ok(Reply::Done);
     };
@@ -155,10 +156,8 @@ fn undo(txn: &mut Txn, dir: Ino, rename: &BackgroundRename) -> Result<Reply, Fau
     let Some(place) = txn.inode(dir)?.and_then(|row| row.place.clone()) else {
         return refused(Code::NotFound, format!("directory {dir} was removed"));
     };
-    let (from, to) = (
-        (place.parent, &place.name),
-        (rename.former.0, &rename.former.1),
-    );
+    let from = (place.parent, &place.name);
+    let to = (rename.former.0, &rename.former.1);
     if let Some(checked) = check(txn, from, to, true)? {
         move_inode(txn, checked, from, to)?;
     }

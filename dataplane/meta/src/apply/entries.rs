@@ -46,7 +46,9 @@ pub(crate) fn upsert(txn: &mut Txn, dir: Ino, entries: &[UfsEntry]) -> Result<Re
     }
     let rows = rows_to_compare(txn, &entries, &edges)?;
 
-    let (mut added, mut replaced, mut updated) = (0, 0, 0);
+    let mut added = 0;
+    let mut replaced = 0;
+    let mut updated = 0;
     for ((entry, edge), row) in entries.into_iter().zip(edges).zip(rows) {
         // A directory that was created for a mount point is in the under store, too.
         if let (Some(edge), UfsKind::Directory { .. }) = (edge, &entry.kind)
@@ -325,7 +327,8 @@ pub(crate) fn finish_sync(txn: &mut Txn, dir: Ino, started_ns: i64) -> Result<()
     if freeze::is_frozen(txn, &row) {
         return Ok(());
     }
-    let (counters, freezes) = (&txn.state.counters, freeze::is_stamp(txn, &row, started_ns));
+    let counters = &txn.state.counters;
+    let freezes = freeze::is_stamp(txn, &row, started_ns);
     let synced = row.with_directory(|directory| {
         let before = directory.synced_ns.and_then(|at| counters.past(at));
         directory.synced_ns = before.filter(|_| !freezes).max(Some(started_ns));

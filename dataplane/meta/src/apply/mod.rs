@@ -195,7 +195,8 @@ fn perform(txn: &mut Txn, command: &Command) -> Result<Reply, Fault> {
             to,
             is_switched,
         } => {
-            let (from, to) = ((inner(txn, from.0), &from.1), (inner(txn, to.0), &to.1));
+            let from = (inner(txn, from.0), &from.1);
+            let to = (inner(txn, to.0), &to.1);
             background_rename::begin(txn, from, to, *is_switched)
         }
         Command::AdvanceRename { dir, step } => background_rename::advance(txn, *dir, step),

@@ -183,7 +183,8 @@ fn update(
     if old.spec.access() != spec.access() {
         txn.invalidated.all = true;
     }
-    let (spec, dir) = (Arc::new(spec.clone()), old.dir);
+    let spec = Arc::new(spec.clone());
+    let dir = old.dir;
     put(
         txn,
         id,
@@ -243,7 +244,8 @@ pub(crate) fn unmount(txn: &mut Txn, id: MountId) -> Result<Reply, Fault> {
     let Some(place) = txn.known_inode(row.dir)?.place.clone() else {
         return Ok(Reply::Done);
     };
-    let (parent, name) = (place.parent, place.name.clone());
+    let parent = place.parent;
+    let name = place.name.clone();
     let kind = FileKind::Directory;
     let edge = Edge {
         ino: row.dir,
@@ -310,7 +312,8 @@ pub(crate) fn set_file_system(txn: &mut Txn, id: MountId, name: &str) -> Result<
 /// Removes directories that were created on the path of a mount point and are no longer needed now that `gone`
 /// was removed from `dir`. Returns the directory that remains.
 fn prune(txn: &mut Txn, dir: Ino, gone: &Name) -> Result<Ino> {
-    let (mut dir, mut gone) = (dir, gone.clone());
+    let mut dir = dir;
+    let mut gone = gone.clone();
     loop {
         let Some(place) = txn.known_inode(dir)?.place.clone() else {
             return Ok(dir);

@@ -50,10 +50,8 @@ pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
             other_parent,
             other_name,
         } => {
-            let (one, other) = (
-                (inner(txn, *parent), name),
-                (inner(txn, *other_parent), other_name),
-            );
+            let one = (inner(txn, *parent), name);
+            let other = (inner(txn, *other_parent), other_name);
             exchange(txn, one, other)
         }
         Op::Link { ino, parent, name } => {
@@ -207,7 +205,8 @@ pub(super) fn publish(
     row = object::uploaded(txn, row);
     let is_scratch = scratch::is_scratch(txn, &row);
     let present = txn.edge(dir, name)?;
-    let (mut ino, mut is_same_file) = (None, false);
+    let mut ino = None;
+    let mut is_same_file = false;
     if let Some(edge) = present {
         if edge.kind == FileKind::Directory {
             a_directory(name)?;
@@ -216,7 +215,8 @@ pub(super) fn publish(
         let known = txn.known_inode(edge.ino)?;
         let file = known.as_file().zip(row.as_file());
         let same = file.is_some_and(|(known, new)| known.matches(&new.fingerprint()));
-        let (old, new) = (known.attr(edge.ino), row.attr(Ino(0)));
+        let old = known.attr(edge.ino);
+        let new = row.attr(Ino(0));
         // For the kernel, an inode never changes its type.
         ino = (same && old.special == new.special).then_some(edge.ino);
         is_same_file = old.serial == new.serial;
@@ -255,7 +255,8 @@ fn put_content(txn: &mut Txn, replaced: Option<Edge>, row: InodeRow) -> Result<I
     } else {
         Origin::Store
     };
-    let (kind, origins) = (FileKind::File, once(origin).chain(repeat(Origin::Link)));
+    let kind = FileKind::File;
+    let origins = once(origin).chain(repeat(Origin::Link));
     for ((dir, name), origin) in row.names().zip(origins) {
         txn.put_edge(dir, name, Edge { ino, kind, origin });
         txn.invalidate_entry(dir, name);

@@ -32,7 +32,8 @@ pub(super) fn apply(txn: &mut Txn, change: &Relocate) -> Result<Reply, Fault> {
     }
     txn.batch
         .put(schema::relocation(*mount, key), schema::encode(row));
-    let (dir, name) = (txn.state.counters.inner(place.0), &place.1);
+    let dir = txn.state.counters.inner(place.0);
+    let name = &place.1;
     let Some(edge) = txn.edge(dir, name)? else {
         return Ok(Reply::Done);
     };

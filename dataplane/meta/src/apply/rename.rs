@@ -81,7 +81,8 @@ pub(super) fn check(
 
 /// What has the name `from`, if it may move to the directory of `to`.
 pub(super) fn source(txn: &Txn, from: Entry, to: Entry) -> Result<Edge, Fault> {
-    let (source, target) = (writable(txn, from.0)?, writable(txn, to.0)?);
+    let source = writable(txn, from.0)?;
+    let target = writable(txn, to.0)?;
     let moved = there(txn, from)?;
     movable(txn, from.1, moved)?;
     if source.mount != target.mount {
@@ -155,7 +156,8 @@ fn arrive(txn: &mut Txn, moved: Edge, from: Entry, to: Entry) -> Result<()> {
 
 /// Swaps two names of a scratch mount.
 pub(super) fn exchange(txn: &mut Txn, one: Entry, other: Entry) -> Result<Reply, Fault> {
-    let (first, second) = (source(txn, one, other)?, source(txn, other, one)?);
+    let first = source(txn, one, other)?;
+    let second = source(txn, other, one)?;
     if !writable(txn, one.0)?.is_scratch() {
         let reason = format!(
             "the under store cannot exchange '{}' and '{}'",
@@ -218,7 +220,8 @@ fn renamed(txn: &Txn, old: &InodeRow, ino: Ino) -> Details {
 
 /// Moves a directory of an under store, as `move_content` does a file. What is below is found again when it is listed.
 pub(super) fn move_directory(txn: &mut Txn, from: Entry, to: Entry) -> Result<Reply, Fault> {
-    let (source, target) = (writable(txn, from.0)?, stored(txn, to.0)?);
+    let source = writable(txn, from.0)?;
+    let target = stored(txn, to.0)?;
     let moved = txn.edge(from.0, from.1)?;
     if let Some(replaced) = txn.edge(to.0, to.1)? {
         movable(txn, to.1, replaced)?;
@@ -244,11 +247,9 @@ pub(super) fn move_directory(txn: &mut Txn, from: Entry, to: Entry) -> Result<Re
             extension.subdirectories = counted.map(|_| 0);
         });
     }
-    let (ino, kind, origin) = (
-        txn.state.counters.new_ino(),
-        FileKind::Directory,
-        Origin::Store,
-    );
+    let ino = txn.state.counters.new_ino();
+    let kind = FileKind::Directory;
+    let origin = Origin::Store;
     let attr = row.attr(ino);
     txn.add_inode(ino, row);
     txn.put_edge(to.0, to.1, Edge { ino, kind, origin });

@@ -87,7 +87,8 @@ pub(crate) fn record(txn: &mut Txn, request: &RequestId, outcome: &Outcome) {
 /// Removes some of the sessions that were last used before a time. Those with a time in the future, from a
 /// clock that was wrong, get the current time.
 pub(crate) fn expire(txn: &mut Txn, unused_since_ns: i64) -> Result<Reply, Fault> {
-    let (mut expired, mut ahead) = (Vec::new(), Vec::new());
+    let mut expired = Vec::new();
+    let mut ahead = Vec::new();
     let range = schema::sessions();
     let kv = txn.kv;
     for pair in kv.scan(range.start.as_slice()..range.end.as_slice()) {

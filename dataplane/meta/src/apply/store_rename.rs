@@ -27,7 +27,8 @@ pub(super) fn apply(txn: &mut Txn, rename: &StoreRename) -> Result<Reply, Fault>
     let inner = |ino| txn.state.counters.inner(ino);
     let from = (inner(rename.from.0), &rename.from.1);
     let to = (inner(rename.to.0), &rename.to.1);
-    let (ino, is_file) = (rename.ino, rename.is_of_file());
+    let ino = rename.ino;
+    let is_file = rename.is_of_file();
     let found = txn.edge(from.0, from.1)?;
     if found.is_none_or(|edge| edge.ino != ino || (edge.kind == FileKind::File) != is_file) {
         // Another writer has taken the old name meanwhile. The inode is an orphan, and those never return.
@@ -36,7 +37,8 @@ pub(super) fn apply(txn: &mut Txn, rename: &StoreRename) -> Result<Reply, Fault>
             Moved::Directory(_) => move_directory(txn, from, to),
         };
     }
-    let (owner, moved) = (stored(txn, to.0)?, source(txn, from, to)?);
+    let owner = stored(txn, to.0)?;
+    let moved = source(txn, from, to)?;
     not_below_itself(txn, moved, from, to)?;
     // This may be the result of the rename, if a comparison has found it first.
     let replaced = txn.edge(to.0, to.1)?;

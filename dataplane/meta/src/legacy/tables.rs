@@ -26,7 +26,8 @@ pub(crate) fn migration(reader: &dyn Read) -> Result<Option<Batch>> {
     };
     let mut batch = Batch::default();
     counters.put(&mut batch);
-    let (usages, directories) = (Usages::load(reader)?, count_directories(reader)?);
+    let usages = Usages::load(reader)?;
+    let directories = count_directories(reader)?;
     let range = schema::mounts();
     for pair in reader.scan(range.start.as_slice()..range.end.as_slice()) {
         let (key, value) = pair?;

@@ -145,7 +145,8 @@ mod tests {
                 .fold(InodeAccess::of_client(set), report)
                 .own(FileKind::File)
         };
-        let (private, public) = (access(0o600, 7), access(0o644, 9));
+        let private = access(0o600, 7);
+        let public = access(0o644, 9);
         assert_eq!(shown(private, &[public, public]), private);
         assert_eq!(
             shown(private, &[public, access(0o640, 9)]),

@@ -142,7 +142,8 @@ impl LockTable {
 
     /// Replaces or removes a holder, and adds the difference to `batch`.
     pub(crate) fn put(&mut self, batch: &mut Batch, incarnation: u64, new: Option<LockHolder>) {
-        let (old, none) = (self.0.remove(&incarnation), LockRows::default());
+        let old = self.0.remove(&incarnation);
+        let none = LockRows::default();
         let before = old.as_ref().map_or(&none, |holder| &holder.rows);
         let after = new.as_ref().map_or(&none, |holder| &holder.rows);
         for row in before.beyond(after) {
@@ -208,7 +209,8 @@ impl LockTable {
         (session, node): (LockSessionId, Option<&str>),
         change: &LockChange,
     ) -> Result<LockPlan> {
-        let (own, none) = (self.session(session), LockRows::default());
+        let own = self.session(session);
+        let none = LockRows::default();
         let before = own.map_or(&none, |(_, holder)| &holder.rows);
         let refusal = match change {
             LockChange::Claim(dir, name) => self.refuse_claim(tree, session, *dir, name)?,
@@ -289,7 +291,8 @@ impl LockTable {
         if added == 0 {
             return None;
         }
-        let (mut of_node, mut all) = (added, added);
+        let mut of_node = added;
+        let mut all = added;
         for (_, holder) in self.holders() {
             let rows = 1 + holder.rows.count();
             all += rows;

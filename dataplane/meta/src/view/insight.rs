@@ -44,9 +44,11 @@ pub struct Scanned {
 impl Meta {
     /// Looks at a stretch of names after one, and stops behind a directory.
     pub fn scan(&self, dir: Ino, after: Option<&Name>, sieve: &impl Sieve) -> Result<Scanned> {
-        let (mut scanned, mut inos) = (Scanned::default(), Vec::new());
+        let mut scanned = Scanned::default();
+        let mut inos = Vec::new();
         // In one buffer, because most of them may fail by their attributes.
-        let (mut keys, mut spans) = (Vec::new(), Vec::new());
+        let mut keys = Vec::new();
+        let mut spans = Vec::new();
         let mut take = |key: &[u8], value: &[u8]| -> Result<bool> {
             let edge = edge::decode(value)?;
             scanned.names += 1;
@@ -62,7 +64,8 @@ impl Meta {
             }
             Ok(scanned.stop.is_none())
         };
-        let (range, mut goes_on) = (schema::edges(self.inner(dir), after), Ok(true));
+        let range = schema::edges(self.inner(dir), after);
+        let mut goes_on = Ok(true);
         self.kv.visit(
             range.start.as_slice()..range.end.as_slice(),
             &mut |key, value| {

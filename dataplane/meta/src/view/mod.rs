@@ -287,7 +287,8 @@ impl Meta {
     /// The file that has the name now of a file that was replaced in the under store.
     pub fn successor(&self, file: Ino) -> Result<Option<Ino>> {
         let now = self.kv.snapshot();
-        let (mut names, mut at) = (Vec::new(), file);
+        let mut names = Vec::new();
+        let mut at = file;
         loop {
             let Some(row) = inode::get(&*now, at)? else {
                 return Ok(None);
@@ -406,7 +407,8 @@ impl Meta {
     pub fn last_path(&self, ino: Ino) -> Result<Option<Vec<u8>>> {
         // Collected backwards.
         let mut path = Vec::with_capacity(128);
-        let (mut at, root) = (self.inner(ino), self.inner(Ino::ROOT));
+        let mut at = self.inner(ino);
+        let root = self.inner(Ino::ROOT);
         while at != root {
             let Some(row) = self.row(at)? else {
                 return Ok(None);

@@ -20,15 +20,13 @@ fn journal() -> Vec<Proposal> {
         },
         configured: false,
     };
-    let (store, scratch, access) = (
-        Ino(3),
-        Ino(4),
-        Access {
-            mode: 0o755,
-            uid: 0,
-            gid: 0,
-        },
-    );
+    let store = Ino(3);
+    let scratch = Ino(4);
+    let access = Access {
+        mode: 0o755,
+        uid: 0,
+        gid: 0,
+    };
     let content = Fingerprint {
         size: 7,
         mtime_ns: 1,

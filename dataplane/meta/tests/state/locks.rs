@@ -48,7 +48,8 @@ fn refusal(world: &mut World, command: Command) -> Option<Code> {
 }
 
 fn change(world: &mut World, session: u64, change: LockChange) -> Option<Code> {
-    let (session, node) = (LockSessionId(session), None);
+    let session = LockSessionId(session);
+    let node = None;
     let command = LockCommand::Change {
         session,
         node,
@@ -77,7 +78,8 @@ fn assert_stored(world: &World) {
 
 #[test]
 fn one_session_gets_a_name_until_it_publishes_or_gives_up() {
-    let (mut world, root) = (world(), Ino::ROOT);
+    let mut world = world();
+    let root = Ino::ROOT;
     let exists = Some(Code::AlreadyExists);
     assert_eq!(claim(&mut world, 1, root, "old"), exists);
     assert_eq!(claim(&mut world, 1, Ino(999), "a"), Some(Code::NotFound));
@@ -109,7 +111,8 @@ fn one_session_gets_a_name_until_it_publishes_or_gives_up() {
 #[test]
 fn operations_that_need_a_free_name_respect_claims() {
     let mut world = world();
-    let (parent, access) = (world.ino("/s"), ACCESS);
+    let parent = world.ino("/s");
+    let access = ACCESS;
     let create = |text| Op::Create {
         parent,
         name: name(text),

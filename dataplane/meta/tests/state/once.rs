@@ -192,7 +192,8 @@ fn a_clock_that_was_ahead_leaves_nothing_for_ever() {
         apply_one(&world.meta, world.index, &proposal).reply
     };
     world.load("/", &[file("f", "1"), dir("d")]);
-    let (root, f) = (Ino::ROOT, world.ino("/f"));
+    let root = Ino::ROOT;
+    let f = world.ino("/f");
     // A leader whose clock is a year ahead.
     let client = "test".to_owned();
     let opened = tell(&mut world, YEAR, Command::OpenSession { client });

@@ -106,7 +106,8 @@ fn a_name_that_changes_its_kind_is_a_new_inode() {
     let mut world = World::mounted();
     world.load("/", &[file("x", "one"), dir("y")]);
     world.upsert("/y", &[file("inside", "1")]);
-    let (file_ino, dir_ino) = (world.ino("/x"), world.ino("/y"));
+    let file_ino = world.ino("/x");
+    let dir_ino = world.ino("/y");
     assert_eq!(
         world.upsert("/", &[dir("x"), file("y", "1")]).reply,
         entries(0, 2, 0)
@@ -129,7 +130,8 @@ fn a_name_that_changes_its_kind_is_a_new_inode() {
 fn the_same_content_with_another_time_keeps_its_inode() {
     let mut world = World::mounted();
     world.load("/", &[file("f", "one"), dir("d")]);
-    let (f, d) = (world.ino("/f"), world.ino("/d"));
+    let f = world.ino("/f");
+    let d = world.ino("/d");
     let UfsKind::File { fingerprint, .. } = file("f", "one").kind else {
         unreachable!()
     };
@@ -202,7 +204,8 @@ fn removed_names_are_gone_with_all_below() {
     let mut world = World::mounted();
     world.load("/", &[dir("d"), file("f", "1")]);
     world.load("/d", &[file("g", "1")]);
-    let (f, g) = (world.ino("/f"), world.ino("/d/g"));
+    let f = world.ino("/f");
+    let g = world.ino("/d/g");
     let outcome = world.remove("/", &["f", "absent", "d", "d"]);
     assert_eq!(outcome.reply, entries(0, 0, 2));
     assert_eq!(

@@ -54,7 +54,8 @@ impl Renamer {
             .err()
             .filter(|e| e.code != Code::Cancelled)
         {
-            let (from, to) = (rename.from.escape_ascii(), rename.to.escape_ascii());
+            let from = rename.from.escape_ascii();
+            let to = rename.to.escape_ascii();
             if rename.failure.is_none() {
                 tracing::warn!(%from, %to, %error, "the under store cannot follow the rename of a directory; retrying");
             }
@@ -207,7 +208,8 @@ impl Renamer {
                 .await?;
         }
         loop {
-            let (meta, from) = (self.meta.clone(), after.clone());
+            let meta = self.meta.clone();
+            let from = after.clone();
             let copies = blocking(move || meta.copies(dir, from.as_deref(), BATCH)).await??;
             let Some(last) = copies.last() else { break };
             after = Some(last.key.clone());

@@ -180,7 +180,8 @@ impl WriteThrough {
     /// hit the names that are `written`; with two stores, a late copy could bring any name back.
     pub(super) async fn lock(&self, names: &[(Ino, &Name)], written: &[(Ino, &Name)]) -> KeyGuard {
         loop {
-            let (subtrees, mut fenced) = (self.subtrees(names), self.subtrees(written));
+            let subtrees = self.subtrees(names);
+            let mut fenced = self.subtrees(written);
             fenced.extend(
                 subtrees
                     .iter()
@@ -241,10 +242,8 @@ impl WriteThrough {
         holder: u64,
         fenced: Fenced,
     ) -> Result<(KeyGuard, Option<Recalled>)> {
-        let (names, written) = (
-            [&names(op)[..], more].concat(),
-            [target(op).as_slice(), more].concat(),
-        );
+        let names = [&names(op)[..], more].concat();
+        let written = [target(op).as_slice(), more].concat();
         loop {
             let taken = self.taken_by(op)?;
             let recall = (taken != Taken::default()).then(|| self.leases.recall(taken, holder));
@@ -254,7 +253,8 @@ impl WriteThrough {
             {
                 self.mark_directory(dir).await?;
             }
-            let (mut recalled, alone) = (recalled?, self.lock(&names, fenced.of(&written)).await);
+            let mut recalled = recalled?;
+            let alone = self.lock(&names, fenced.of(&written)).await;
             if let Some(recalled) = &mut recalled {
                 // A comparison may find the new name early, and give it an inode that the rename replaces.
                 self.leases.close_also(recalled, self.subtrees(&written));

@@ -73,7 +73,8 @@ struct Open {
 impl Fence {
     /// Continues the scopes that earlier leaders have left open.
     pub(super) fn take_over(start: &Start) -> Result<Arc<Fence>> {
-        let (meta, now) = (&start.meta, Instant::now());
+        let meta = &start.meta;
+        let now = Instant::now();
         let (first, takeover) = if start.has_predecessor {
             (meta.applied() + 1, now + SENT + LATE)
         } else {
@@ -233,7 +234,8 @@ impl Fence {
         keys: &[Subtree],
         written: &[Subtree],
     ) -> KeyGuard {
-        let (mut place, after_loss) = (None, self.after_loss());
+        let mut place = None;
+        let after_loss = self.after_loss();
         if !after_loss.is_zero() && !written.is_empty() {
             sleep_until(Instant::now() + after_loss).await;
         }
@@ -250,7 +252,8 @@ impl Fence {
 
     /// Until when this master may send requests.
     async fn leads_until(&self) -> Result<Instant> {
-        let (now, until) = (Instant::now(), *self.leads_until.lock());
+        let now = Instant::now();
+        let until = *self.leads_until.lock();
         if now < until {
             return Ok(until);
         }

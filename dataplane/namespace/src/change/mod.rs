@@ -268,7 +268,8 @@ impl WriteThrough {
         let Some(dir) = found.filter(|attr| attr.kind == FileKind::Directory) else {
             return Ok(None);
         };
-        let (state, target) = (self.directory(dir.ino)?, self.directory(to.0)?);
+        let state = self.directory(dir.ino)?;
+        let target = self.directory(to.0)?;
         let is_free = match self.meta.lookup(to.0, to.1)? {
             Some(present) => {
                 !no_replace

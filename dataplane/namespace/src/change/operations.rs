@@ -65,7 +65,8 @@ impl WriteThrough {
                 new_name,
                 no_replace,
             } => {
-                let (from, to) = ((*parent, name), (*new_parent, new_name));
+                let from = (*parent, name);
+                let to = (*new_parent, new_name);
                 self.rename(from, to, *no_replace, origin).await
             }
             Op::Create { .. }
@@ -224,7 +225,8 @@ impl WriteThrough {
         let Some(dir) = found.filter(|attr| attr.kind == FileKind::Directory) else {
             return Ok(None);
         };
-        let (state, above) = (self.directory(dir.ino)?, self.directory(parent)?);
+        let state = self.directory(dir.ino)?;
+        let above = self.directory(parent)?;
         if state.mount != above.mount {
             return Ok(None);
         }
@@ -246,7 +248,8 @@ impl WriteThrough {
         no_replace: bool,
         origin: &Origin,
     ) -> Result<Option<Change>> {
-        let (above, target) = (self.directory(from.0)?, self.directory(to.0)?);
+        let above = self.directory(from.0)?;
+        let target = self.directory(to.0)?;
         if above.mount != target.mount || from == to {
             return Ok(None);
         }
@@ -326,7 +329,8 @@ impl WriteThrough {
         if self.meta.has_more_below(dir, MAX_RENAMED)? {
             return Ok(Some(Change::Postponed));
         }
-        let (state, target) = (self.directory(dir)?, self.directory(to.0)?);
+        let state = self.directory(dir)?;
+        let target = self.directory(to.0)?;
         if from.0 != to.0 {
             self.keep_directory(from).await?;
         }

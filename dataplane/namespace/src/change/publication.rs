@@ -184,7 +184,8 @@ impl WriteThrough {
         let Some(path) = self.mounts.path(mount) else {
             return Ok(None);
         };
-        let (mut names, mut dir) = (segments(&join(path.into(), key))?, Ino::ROOT);
+        let mut names = segments(&join(path.into(), key))?;
+        let mut dir = Ino::ROOT;
         names.pop();
         for name in names {
             if self.meta.lookup(dir, &name)?.is_none() {

@@ -137,19 +137,22 @@ impl WriteThrough {
         else {
             return Err(Error::new(Code::Internal, "only renames are postponed"));
         };
-        let (from, to) = ((*parent, name), (*new_parent, new_name));
+        let from = (*parent, name);
+        let to = (*new_parent, new_name);
         // Other operations may have come first.
         let Some(dir) = self.movable_directory(from, to, *no_replace)? else {
             return self.commit(request, Command::Op(op)).await;
         };
-        let (state, target) = (self.directory(dir)?, self.directory(to.0)?);
+        let state = self.directory(dir)?;
+        let target = self.directory(to.0)?;
         let suspension = self.sync.suspend(mount);
         let is_switched = self
             .runner
             .rename_at_once(mount, &state.prefix, &prefix_in(&target, to.1))
             .await?;
         let _suspension = is_switched.then_some(suspension);
-        let (from, to) = ((from.0, from.1.clone()), (to.0, to.1.clone()));
+        let from = (from.0, from.1.clone());
+        let to = (to.0, to.1.clone());
         let reply = self
             .commit(
                 request,

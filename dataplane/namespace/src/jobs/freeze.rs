@@ -76,7 +76,8 @@ pub fn status(context: &Context, mount: MountId, spec: &MountSpec) -> Option<Fre
         .get(Kind::Freeze, &mount.to_string())
         .filter(|job| job.spec.revision == freeze.index.to_string())
     {
-        let (done, known) = (job.progress(), meta.usage(mount).unwrap_or_default());
+        let done = job.progress();
+        let known = meta.usage(mount).unwrap_or_default();
         // The job counts a directory when it is complete, which takes a while for the first listing of a long one.
         (status.files, status.bytes) = if done.files_done == 0 && known.unlisted > 0 {
             (known.files, known.bytes)
@@ -128,7 +129,8 @@ impl Work for Freezing {
                 .attr
                 .ino,
         ];
-        let (mut running, mut list) = (FuturesUnordered::new(), FrozenList::default());
+        let mut running = FuturesUnordered::new();
+        let mut list = FrozenList::default();
         while self.is_wanted() {
             while running.len() < AT_ONCE
                 && let Some(dir) = waiting.pop()
@@ -181,19 +183,18 @@ fn add(list: &mut FrozenList, part: FrozenList) {
 /// The files of a directory, and its subdirectories. Blocks.
 fn summarize(meta: &Meta, dir: Ino) -> Result<(FrozenList, Vec<Ino>)> {
     let prefix = meta.dir_state(dir)?.ok_or_else(|| unknown(dir))?.prefix;
-    let (mut list, mut below, mut after) = (
-        FrozenList {
-            digest: xxh3_128(&prefix),
-            ..FrozenList::default()
-        },
-        Vec::new(),
-        None,
-    );
+    let mut list = FrozenList {
+        digest: xxh3_128(&prefix),
+        ..FrozenList::default()
+    };
+    let mut below = Vec::new();
+    let mut after = None;
     loop {
         let entries = meta.read_contents(dir, after.as_ref(), SCAN)?;
         let is_last = entries.len() < SCAN;
         for (name, entry) in entries {
-            let (name, ino) = (after.insert(name), entry.attr.ino);
+            let name = after.insert(name);
+            let ino = entry.attr.ino;
             if entry.attr.kind == FileKind::Directory {
                 below.push(ino);
                 continue;

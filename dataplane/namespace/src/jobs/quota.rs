@@ -72,7 +72,8 @@ impl QuotaCounter {
         let Some(mount) = self.namespace.meta().mount(id) else {
             return Ok(Vec::new());
         };
-        let (mut quotas, deadline) = (Vec::new(), Instant::now() + PATIENCE);
+        let mut quotas = Vec::new();
+        let deadline = Instant::now() + PATIENCE;
         for (prefix, limit) in mount.spec.quotas().limits() {
             if !is_visible(prefix) {
                 continue;
@@ -126,7 +127,8 @@ impl QuotaCounter {
 
     /// The quotas above and below a path, as they are now.
     pub(crate) async fn rooms_around(&self, around: &[u8]) -> Result<Vec<Room>> {
-        let (mut rooms, mounts) = (Vec::new(), self.namespace.meta().mounts());
+        let mut rooms = Vec::new();
+        let mounts = self.namespace.meta().mounts();
         let above = mounts
             .iter()
             .map(|(_, mount)| &mount.spec.path)
@@ -150,7 +152,8 @@ impl QuotaCounter {
 
     /// The result of a count that starts after the call.
     async fn used(&self, directory: Directory, unlisted: Unlisted) -> Result<u64> {
-        let (namespace, last) = (self.namespace.clone(), self.last.clone());
+        let namespace = self.namespace.clone();
+        let last = self.last.clone();
         let counted = self
             .running
             .join(directory.clone(), Join::fresh(), move |_| {
@@ -160,7 +163,8 @@ impl QuotaCounter {
                     }
                     let started = Instant::now();
                     let bytes = count(namespace, &directory, unlisted).await?;
-                    let (ended, took) = (Instant::now(), started.elapsed());
+                    let ended = Instant::now();
+                    let took = started.elapsed();
                     last.insert(directory, Count { bytes, ended, took });
                     Ok(bytes)
                 }

@@ -261,9 +261,12 @@ async fn read(
         *below = known;
         return Ok(());
     }
-    let (mut after, mut names) = (None, 0);
+    let mut after = None;
+    let mut names = 0;
     loop {
-        let (meta, own, wanted) = (namespace.meta().clone(), path.clone(), filter.clone());
+        let meta = namespace.meta().clone();
+        let own = path.clone();
+        let wanted = filter.clone();
         let part = blocking(move || {
             meta.read_dir(dir, after.as_ref(), DIR_BATCH)
                 .map(|entries| Part::of(&entries, &own, &wanted))

@@ -150,7 +150,9 @@ impl KeyChanges {
     }
 
     async fn try_refresh(&self, path: &[u8]) -> Result<()> {
-        let (meta, names, mut dir) = (self.namespace.meta(), segments(path)?, Ino::ROOT);
+        let meta = self.namespace.meta();
+        let names = segments(path)?;
+        let mut dir = Ino::ROOT;
         for (at, name) in names.iter().enumerate() {
             let has_store = meta
                 .dir_state(dir)?

@@ -195,10 +195,8 @@ impl KeyChanges {
             end,
         }: Part,
     ) -> Result<KeyEntry> {
-        let (target, original) = (
-            self.target_of_file(path).await?,
-            self.properties(source).await?.0,
-        );
+        let target = self.target_of_file(path).await?;
+        let original = self.properties(source).await?.0;
         self.require_apart(source, &original, &target).await?;
         let range = start..end;
         let inside = CopyTo::ToPart {
@@ -247,9 +245,8 @@ impl KeyChanges {
         {
             return Ok(());
         }
-        let (store, same) = (self.mounts.store(source.mount)?, || {
-            Error::new(Code::InvalidArgument, SAME_OBJECT)
-        });
+        let store = self.mounts.store(source.mount)?;
+        let same = || Error::new(Code::InvalidArgument, SAME_OBJECT);
         let identity = on_disk::identity(&*store, &source.key).await?;
         if leads_to(&*target.store, &target.key, original)?
             || (identity.is_some()

@@ -28,7 +28,8 @@ fn replaced() -> Error {
 /// The extended attributes of a new file, and the headers that are recorded beside them.
 pub(super) fn split(headers: &Headers, store_has_tags: bool) -> (Xattrs, Headers) {
     // An object from elsewhere may have more metadata than a file can.
-    let (mut xattrs, mut others) = (object::xattrs(headers).unwrap_or_default(), headers.clone());
+    let mut xattrs = object::xattrs(headers).unwrap_or_default();
+    let mut others = headers.clone();
     others.retain(|name, _| xattrs.is_empty() || !is_content(name) || is_of_bytes(name));
     if let Some(tags) = others.remove(TAGGING).filter(|_| !store_has_tags)
         && let Err(error) = xattrs.change(&object::tagging(&tags))
@@ -56,7 +57,8 @@ impl KeyChanges {
         let file = known_file(meta, &in_tree(meta, path)?)?
             .filter(|file| file.id.ino == ino)
             .ok_or_else(replaced)?;
-        let (mut stored, mut is_provisional) = (meta.stored_headers(ino)?, false);
+        let mut stored = meta.stored_headers(ino)?;
+        let mut is_provisional = false;
         if meta.is_elsewhere(ino)? {
             is_provisional = true;
         } else if stored.is_none() && self.mounts.policy(Some(file.mount)).is_some() {
@@ -86,7 +88,8 @@ impl KeyChanges {
 
     /// Asks the store, and records its answer. `None`: it has no headers of this version.
     async fn fetch_headers(&self, file: &FileRef) -> Result<Option<Headers>> {
-        let (meta, ino) = (self.namespace.meta(), file.id.ino);
+        let meta = self.namespace.meta();
+        let ino = file.id.ino;
         let (place, attr) = meta
             .parent(ino)?
             .zip(meta.attr(ino)?)

@@ -40,7 +40,8 @@ impl Spot {
         let mut names = segments(path)?;
         let root = || Error::new(Code::IsDirectory, "the root is no object");
         let name = names.pop().ok_or_else(root)?;
-        let (mut dir, mut found) = (Ino::ROOT, 0);
+        let mut dir = Ino::ROOT;
+        let mut found = 0;
         for above in &names {
             match namespace.lookup(dir, above).await?.0 {
                 Some(attr) if attr.kind == FileKind::Directory => {

@@ -65,7 +65,8 @@ impl<'a> Uploads<'a> {
             .parts
             .iter()
             .map(|part| Part::new(part.number, &part.etag));
-        let (key, parts) = (&target.key[..], parts.collect::<Vec<_>>());
+        let key = &target.key[..];
+        let parts = parts.collect::<Vec<_>>();
         let complete = Intent::CompleteUpload {
             mount: target.mount,
             upload: &forebay_ufs::Upload::with_id(key, &id),

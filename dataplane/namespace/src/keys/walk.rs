@@ -80,7 +80,8 @@ impl Level {
     /// Skips most names whose keys, and all keys below them, are less than `key` followed by `lower`.
     fn seek(tree: &impl Directories, dir: Ino, key: Vec<u8>, lower: &[u8]) -> Result<Level> {
         let first = lower.split(|byte| *byte == b'/').next().unwrap_or_default();
-        let (mut read, mut waiting) = (VecDeque::new(), Vec::new());
+        let mut read = VecDeque::new();
+        let mut waiting = Vec::new();
         let mut after = None;
         for length in 1..=first.len().min(Name::MAX) {
             let is_longest = length == Name::MAX || first.get(length).is_none_or(|byte| *byte == 0);
@@ -166,7 +167,8 @@ pub(super) async fn walk(
     if !query.after.is_empty() {
         lower = lower.max([query.after, b"\0"].concat());
     }
-    let (mut found, mut levels) = (Vec::new(), Vec::<Level>::new());
+    let mut found = Vec::new();
+    let mut levels = Vec::<Level>::new();
     let top = (top.0, unread(top.1));
     let mut next = Some(top.clone());
     while found.len() <= query.limit {
@@ -348,7 +350,8 @@ mod tests {
             start in "[ab.0/-]{0,5}",
             limit in 1..20_usize,
         ) {
-            let (tree, mut keys) = (Tree::of(paths), BTreeSet::new());
+            let tree = Tree::of(paths);
+            let mut keys = BTreeSet::new();
             tree.keys(0, &base, &mut keys);
             prop_assume!(!keys.is_empty());
             let cut = |key: &String| {

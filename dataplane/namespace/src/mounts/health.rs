@@ -107,7 +107,8 @@ impl Mounts {
 
     /// Checks the stores when that is due. Never ends.
     pub async fn watch_health(&self) {
-        let (mut checks, mut running) = (FuturesUnordered::new(), BTreeSet::new());
+        let mut checks = FuturesUnordered::new();
+        let mut running = BTreeSet::new();
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -127,7 +128,8 @@ impl Mounts {
     /// Those after failures first, then the oldest.
     fn due_checks(&self, running: &BTreeSet<MountId>) -> Vec<MountId> {
         let has_operator = self.meta.policy().is_some();
-        let (mounts, checked) = (self.meta.mounts(), self.checked.lock());
+        let mounts = self.meta.mounts();
+        let checked = self.checked.lock();
         let mut due = Vec::new();
         for (id, mount) in mounts {
             let known = checked.get(&id).cloned().unwrap_or_default();

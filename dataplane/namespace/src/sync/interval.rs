@@ -44,7 +44,8 @@ impl Sync {
 
     /// The interval under a limit of requests. Only the leader knows which directories change.
     fn limited(&self, dir: Ino, state: &DirState) -> Option<Duration> {
-        let (meta, mount) = (&self.context.meta, state.mount.filter(|_| self.is_leader)?);
+        let meta = &self.context.meta;
+        let mount = state.mount.filter(|_| self.is_leader)?;
         let per_minute = meta
             .mount(mount)?
             .spec

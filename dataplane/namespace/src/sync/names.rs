@@ -191,10 +191,8 @@ impl Names {
         (parent, name): (Ino, &Name),
         progress: &Progress,
     ) -> Result<EntryChanges> {
-        let (state, above) = (
-            self.context.dir_state(ino)?,
-            self.context.dir_state(parent)?,
-        );
+        let state = self.context.dir_state(ino)?;
+        let above = self.context.dir_state(parent)?;
         let mount = match state.mount {
             // The under store does not decide about mount points and the directories that lead to them.
             Some(mount) if above.mount == Some(mount) => mount,

@@ -231,7 +231,8 @@ impl Sync {
     /// As [`Sync::name`] before a program creates it exclusively. Where calls wait for a store that others write to, that
     /// is asked.
     pub async fn name_to_claim(&self, dir: Ino, name: &Name) -> Result<()> {
-        let (call, meta) = (Call::now(), &self.context.meta);
+        let call = Call::now();
+        let meta = &self.context.meta;
         self.name(dir, name).await?;
         if meta.lookup(dir, name)?.is_none()
             && !is_ahead(meta, self.context.dir_state(dir)?.mount)

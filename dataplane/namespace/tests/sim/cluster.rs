@@ -149,13 +149,11 @@ impl Cluster {
                 None => primary,
             })
         });
-        let (state, fleet) = (
-            State {
-                meta: Arc::new(Meta::open(Arc::new(MemKv::new()), 1 << 16).unwrap()),
-                log: Mutex::default(),
-            },
-            Fleet::new(),
-        );
+        let state = State {
+            meta: Arc::new(Meta::open(Arc::new(MemKv::new()), 1 << 16).unwrap()),
+            log: Mutex::default(),
+        };
+        let fleet = Fleet::new();
         state.run(Command::InitCluster {
             cluster: name.to_owned(),
         });
@@ -226,10 +224,8 @@ impl Cluster {
     /// Goes back to a backup of any age, which may have nothing but the mounts. Works once.
     pub(crate) fn restore(&self) {
         trace("the masters are restored");
-        let (kv, log) = (
-            Arc::new(MemKv::new()),
-            self.state.borrow().log.lock().clone(),
-        );
+        let kv = Arc::new(MemKv::new());
+        let log = self.state.borrow().log.lock().clone();
         let backup = Meta::open(kv.clone(), 1 << 16).unwrap();
         for entry in log[..fastrand::usize(self.founding..=log.len())].chunks(1) {
             backup.apply(entry).unwrap();
@@ -319,22 +315,18 @@ impl Cluster {
         }) else {
             panic!("no session")
         };
-        let (request, is_repeated) = (
-            RequestId {
-                session,
-                sequence: 1,
-                acknowledged: 0,
-            },
-            Cell::new(false),
-        );
+        let request = RequestId {
+            session,
+            sequence: 1,
+            acknowledged: 0,
+        };
+        let is_repeated = Cell::new(false);
         let reply = self.call(async |term| {
-            let (through, origin) = (
-                &term.context.through,
-                Origin {
-                    is_repeated: is_repeated.replace(true),
-                    ..origin
-                },
-            );
+            let through = &term.context.through;
+            let origin = Origin {
+                is_repeated: is_repeated.replace(true),
+                ..origin
+            };
             if through.concerns(&op, origin) {
                 let intent = Intent::Request {
                     id: request,

@@ -39,8 +39,10 @@ fn run(
     seeds: Range<u64>,
     limit: Duration,
 ) {
-    let (started, is_alone, mut failed, mut count) =
-        (Instant::now(), seeds.end - seeds.start == 1, Vec::new(), 0);
+    let started = Instant::now();
+    let is_alone = seeds.end - seeds.start == 1;
+    let mut failed = Vec::new();
+    let mut count = 0;
     for seed in seeds.take_while(|_| started.elapsed() < limit) {
         let (verdict, trace) = simulate(seed, &scenario);
         if is_alone {

@@ -162,10 +162,8 @@ impl World {
         trace(&format!(
             "{profile:?} {other:?} {mode:?} {trouble:?} {sync:?} {policy}"
         ));
-        let (stores, write) = (
-            Stores::new(profile, other),
-            if mode == Mode::Back { "write=back" } else { "" },
-        );
+        let stores = Stores::new(profile, other);
+        let write = if mode == Mode::Back { "write=back" } else { "" };
         let mut clusters = vec![stores.cluster("one", [&format!("{write} {policy}"), write], sync)];
         let has_two_policies = trouble == Trouble::SecondCluster && one_in(3);
         if trouble == Trouble::SecondCluster {
@@ -307,7 +305,8 @@ impl World {
     }
 
     fn write_directly(&self, store: &Store, is_shown: bool) {
-        let (version, history) = (self.version(), &mut *self.history.borrow_mut());
+        let version = self.version();
+        let history = &mut *self.history.borrow_mut();
         store.set("d/a", &version);
         history.may_conflict |= !self.policy.is_empty();
         history.calls.push(Call {
@@ -322,15 +321,18 @@ impl World {
     }
 
     async fn act(&self, cluster: &Cluster) {
-        let (path, start, mut acknowledged) =
-            (if one_in(2) { KEYS[0] } else { pick(&KEYS) }, now(), None);
+        let path = if one_in(2) { KEYS[0] } else { pick(&KEYS) };
+        let start = now();
+        let mut acknowledged = None;
         let other = pick(
             &KEYS
                 .into_iter()
                 .filter(|key| *key != path)
                 .collect::<Vec<_>>(),
         );
-        let (dir, version, kind) = (&path[..5], self.version(), fastrand::u32(..16));
+        let dir = &path[..5];
+        let version = self.version();
+        let kind = fastrand::u32(..16);
         let written = Action::Write {
             path: path.to_owned(),
             version: version.clone(),

@@ -182,7 +182,8 @@ impl Store {
         key: &[u8],
         change: impl FnOnce(&Store, &mut Objects, &[u8]) -> T + Send + 'static,
     ) -> impl Future<Output = T> {
-        let (store, key) = (self.clone(), key.to_vec());
+        let store = self.clone();
+        let key = key.to_vec();
         let sent = tokio::spawn(async move {
             let is_slow = !key.starts_with(b".") && !key.ends_with(b"/") && one_in(3);
             up_to(match is_slow {
@@ -227,10 +228,8 @@ impl Store {
         } else {
             self.profile != Profile::Google
         };
-        let (left, is_dropped) = (
-            self.compare(key, condition, is_enforced).await?,
-            !bytes.is_empty() && one_in(25),
-        );
+        let left = self.compare(key, condition, is_enforced).await?;
+        let is_dropped = !bytes.is_empty() && one_in(25);
         let stored = self
             .send(key, move |store, objects, key| {
                 left.map_or(Ok(()), |left| check(objects, key, &left))
@@ -245,10 +244,8 @@ impl Store {
     }
 
     async fn erase(&self, key: &[u8], expected: &Fingerprint, looks_first: bool) -> Result<()> {
-        let (condition, is_enforced) = (
-            Precondition::Version(expected.clone()),
-            self.enforces_deletions(),
-        );
+        let condition = Precondition::Version(expected.clone());
+        let is_enforced = self.enforces_deletions();
         loop {
             if !is_enforced
                 && looks_first
@@ -284,7 +281,8 @@ impl Store {
 #[async_trait]
 impl UnderStore for Store {
     fn list(&self, prefix: &[u8], depth: Depth) -> BoxStream<'static, Result<ListPage>> {
-        let (store, prefix) = (self.clone(), prefix.to_vec());
+        let store = self.clone();
+        let prefix = prefix.to_vec();
         let is_slow = prefix != MARKS.as_bytes() && one_in(6);
         let list = move |objects: &Objects| {
             let mut page = ListPage::default();
@@ -404,7 +402,8 @@ impl StoreWriter for Store {
         let left = self
             .compare(to, condition, self.profile != Profile::Minio)
             .await?;
-        let (from, source) = (from.to_vec(), Some(expected.clone()).into());
+        let from = from.to_vec();
+        let source = Some(expected.clone()).into();
         self.send(to, move |store, objects, to| {
             check(objects, &from, &source)?;
             left.map_or(Ok(()), |left| check(objects, to, &left))?;
@@ -433,11 +432,10 @@ impl StoreWriter for Store {
         }
         self.compare(from, &Some(expected.clone()).into(), false)
             .await?;
-        let (left, from) = (
-            self.compare(to, condition, *condition == Precondition::Absent)
-                .await?,
-            from.to_vec(),
-        );
+        let left = self
+            .compare(to, condition, *condition == Precondition::Absent)
+            .await?;
+        let from = from.to_vec();
         self.send(to, move |store, objects, to| {
             left.map_or(Ok(()), |left| check(objects, to, &left))?;
             let moved = store

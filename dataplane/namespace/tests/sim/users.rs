@@ -116,12 +116,10 @@ impl Cluster {
                     .await
             })
             .await?;
-        let (store, bytes, headers, mut uploads) = (
-            self.fleet.store(MountId(to.mount)),
-            Bytes::from(version.to_owned()),
-            &Headers::new(),
-            Uploads::default(),
-        );
+        let store = self.fleet.store(MountId(to.mount));
+        let bytes = Bytes::from(version.to_owned());
+        let headers = &Headers::new();
+        let mut uploads = Uploads::default();
         loop {
             let object = NewObject {
                 key: &to.key,

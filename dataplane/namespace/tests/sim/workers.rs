@@ -152,16 +152,12 @@ impl Fleet {
                 ..CopyEvent::default()
             });
         }
-        let (source, target) = (
-            self.side(file.mount, task.source_store()),
-            self.side(MountId(task.mount), task.store()),
-        );
+        let source = self.side(file.mount, task.source_store());
+        let target = self.side(MountId(task.mount), task.store());
         // Only such a copy has no scope.
         let is_small = task.store() == Store::Both && task.replaces.is_none();
-        let (bytes, replaces) = (
-            read(&*source, &file.key, &file.fingerprint).await?,
-            task.replaces.map(Fingerprint::from),
-        );
+        let bytes = read(&*source, &file.key, &file.fingerprint).await?;
+        let replaces = task.replaces.map(Fingerprint::from);
         let copy = if task.only_compare {
             replaces.unwrap()
         } else {

@@ -233,7 +233,8 @@ impl Writer<'_> {
         loop {
             let stored = async {
                 self.locate(&mut file, &name, &mut replaces).await?;
-                let (mut file, replaces) = (file.clone(), replaces.clone());
+                let mut file = file.clone();
+                let replaces = replaces.clone();
                 self.commit(&mut file, name.clone(), replaces, Mode::Orphan)
                     .await
             };
@@ -302,7 +303,8 @@ impl Writer<'_> {
         mut replaces: Option<Fingerprint>,
         mode: Mode,
     ) -> Result<()> {
-        let (mut uploads, mut conflict) = (Uploads::default(), Ok(()));
+        let mut uploads = Uploads::default();
+        let mut conflict = Ok(());
         loop {
             let since = self.cluster.meta().applied();
             let to = (file.mount, &file.key[..]);

@@ -200,11 +200,9 @@ impl Bucket {
 
     /// Uses an upload that is never completed, so that no object appears.
     async fn probe_checksums(&self) -> Option<Checksum> {
-        let (mark, properties, content) = (
-            &new_mark(),
-            &HeaderMap::new(),
-            &Bytes::from_static(b"probe"),
-        );
+        let mark = &new_mark();
+        let properties = &HeaderMap::new();
+        let content = &Bytes::from_static(b"probe");
         let key = &self.absolute(format!("{PROBE_PREFIX}{mark}").as_bytes());
         let create = Change::CreateUpload {
             mark,
@@ -219,21 +217,20 @@ impl Bucket {
             access: AccessChange::default(),
             checksum: Checksum::Header,
         };
-        let (part, put) = (
-            Change::UploadPart {
-                upload,
-                number: 1,
-                content,
-                has_checksum: true,
-            },
-            Change::Put {
-                content,
-                mark,
-                replaces: &Expected::Checked(None),
-                properties,
-            },
-        );
-        let (mut found, mut cleanup) = (Checksum::Md5, vec![Change::AbortUpload { upload }]);
+        let part = Change::UploadPart {
+            upload,
+            number: 1,
+            content,
+            has_checksum: true,
+        };
+        let put = Change::Put {
+            content,
+            mark,
+            replaces: &Expected::Checked(None),
+            properties,
+        };
+        let mut found = Checksum::Md5;
+        let mut cleanup = vec![Change::AbortUpload { upload }];
         for way in [Checksum::Header, Checksum::Trailer] {
             if self.status(key, &part, way, true).await != Some(StatusCode::BAD_REQUEST)
                 || self.status(key, &part, way, false).await != Some(StatusCode::OK)
@@ -355,7 +352,8 @@ mod tests {
 
     #[test]
     fn one_upload_probes_and_the_result_expires() {
-        let (mut known, now) = (Checksums::default(), Instant::now());
+        let mut known = Checksums::default();
+        let now = Instant::now();
         assert_eq!(
             [0, PROBE_AFTER / 2, PROBE_AFTER].map(|uploaded| {
                 known.uploaded = uploaded;

@@ -79,7 +79,8 @@ impl ObjectStore {
             Change::Put { content, .. } => content.len(),
             _ => 0,
         };
-        let (has_body, now) = (size > 0, Instant::now().into_std());
+        let has_body = size > 0;
+        let now = Instant::now().into_std();
         let is_small_and_new =
             has_body && size <= MAX_SMALL && matches!(condition, Precondition::Absent);
         if !(is_small_and_new && self.conditions.lock().are_enforced(now)) {

@@ -73,7 +73,8 @@ mod tests {
 
     #[test]
     fn a_probe_counts_for_a_while_and_until_it_is_contradicted() {
-        let (mut conditions, now) = (Conditions::default(), Instant::now());
+        let mut conditions = Conditions::default();
+        let now = Instant::now();
         assert_eq!(probes(&mut conditions, now), 2, "the first had no answer");
         assert!(!conditions.are_enforced(now));
         conditions.enforced(now);

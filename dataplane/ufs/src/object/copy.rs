@@ -107,7 +107,8 @@ impl ObjectStore {
                 ),
             ));
         }
-        let (route, mut sent) = (self.bucket.route(), headers.clone());
+        let route = self.bucket.route();
+        let mut sent = headers.clone();
         let replaces_content = original.key == *to
             || headers
                 .iter()
@@ -159,9 +160,11 @@ impl ObjectStore {
         properties: &HeaderMap,
     ) -> Result<Receipt> {
         let route = self.bucket.route();
-        let (writes, size) = (route.writes(), source.version.size);
+        let writes = route.writes();
+        let size = source.version.size;
         if size > writes.max_copy() {
-            let (uri, max) = (self.bucket.uri(&source.key), writes.max_copy());
+            let uri = self.bucket.uri(&source.key);
+            let max = writes.max_copy();
             let text = format!("cannot copy {uri}: it has more than {max} bytes");
             return Err(Error::new(Code::Unsupported, text));
         }

@@ -317,7 +317,8 @@ impl ObjectStore {
         key: &Bytes,
         request: &impl Fn(&Endpoint) -> Draft,
     ) -> Result<Page, Failure> {
-        let (bucket, route) = (&self.bucket, self.bucket.route());
+        let bucket = &self.bucket;
+        let route = self.bucket.route();
         bucket.counter.list();
         let response = bucket
             .send(&route, request(route.client.endpoint()))
@@ -352,7 +353,8 @@ impl ObjectStore {
     }
 
     pub(super) async fn incomplete_uploads(&self, prefix: &[u8]) -> Result<Vec<ListedUpload>> {
-        let (prefix, mut uploads) = (self.bucket.absolute(prefix), Vec::<ListedUpload>::new());
+        let prefix = self.bucket.absolute(prefix);
+        let mut uploads = Vec::<ListedUpload>::new();
         loop {
             let mut query = String::new();
             if let Some(last) = uploads.last() {

@@ -292,7 +292,8 @@ async fn stream<F: Future<Output = Result<Response, Failure>>>(
         body,
     );
     let feed = async {
-        let (mut source, mut has_ended) = (content.pieces(), false);
+        let mut source = content.pieces();
+        let mut has_ended = false;
         while !has_ended {
             let piece = source.try_next().await.map_err(Failure::permanent)?;
             has_ended = piece.is_none();

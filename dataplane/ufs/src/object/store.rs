@@ -75,7 +75,8 @@ impl ObjectStore {
 
 /// A page of the listing of `prefix`, with keys relative to the mount.
 fn relative(bucket: &Bucket, prefix: &[u8], depth: Depth, mut page: Page) -> Result<ListPage> {
-    let (base, what) = (&bucket.base, bucket.uri(prefix));
+    let base = &bucket.base;
+    let what = bucket.uri(prefix);
     bucket.show_folders(&mut page, prefix, depth);
     let objects = page.objects.iter_mut().map(|object| &mut object.key);
     for key in objects.chain(&mut page.prefixes) {
@@ -207,7 +208,8 @@ impl UnderStore for ObjectStore {
 
     async fn tree(&self, prefix: &[u8], pages: usize) -> Result<Option<Vec<Object>>> {
         if pages > 1 {
-            let (mut listing, mut objects) = (self.list(prefix, Depth::Recursive), Vec::new());
+            let mut listing = self.list(prefix, Depth::Recursive);
+            let mut objects = Vec::new();
             while let Some(page) = listing.next().await {
                 objects.extend(page?.objects);
                 if objects.len() > pages * PAGE_KEYS {

@@ -118,7 +118,8 @@ pub(super) async fn head(
     let Some((versions, expected)) = bucket.versions.as_ref().zip(expected.filter(is_gone)) else {
         return current;
     };
-    let (file, mut attempts) = ((key.clone(), expected.clone()), Attempts::default());
+    let file = (key.clone(), expected.clone());
+    let mut attempts = Attempts::default();
     loop {
         let earlier = async {
             let version = versions.find(bucket, &file).await?;
@@ -143,7 +144,8 @@ async fn find(bucket: &Bucket, key: &Bytes, expected: &Fingerprint) -> Result<Ve
     if let Some(generation) = generation::of(expected) {
         return Ok(generation.to_owned());
     }
-    let (route, mut token) = (bucket.route(), None::<String>);
+    let route = bucket.route();
+    let mut token = None::<String>;
     for _ in 0..MAX_PAGES {
         let mut query = String::new();
         for (name, value) in route
@@ -216,8 +218,11 @@ struct Entry {
 }
 
 fn search(document: &[u8], key: &[u8], expected: &Fingerprint) -> Result<Search, BadAnswer> {
-    let (mut entries, mut entry, mut is_encoded) = (Vec::new(), Entry::default(), false);
-    let (mut token, mut marker) = (None, None);
+    let mut entries = Vec::new();
+    let mut entry = Entry::default();
+    let mut is_encoded = false;
+    let mut token = None;
+    let mut marker = None;
     walk(document, Tag::of, |path, text| {
         match path {
             [.., Tag::Entry] => entries.push(take(&mut entry)),

@@ -234,7 +234,8 @@ impl StoreWriter for ObjectStore {
             return Ok(true);
         }
         let absent = Precondition::Absent;
-        let (mark, content) = (new_mark(), Bytes::from_static(b"probe"));
+        let mark = new_mark();
+        let content = Bytes::from_static(b"probe");
         let name = format!("{PROBE_PREFIX}{mark}");
         let key = self.bucket.absolute(name.as_bytes());
         let properties = self.properties(&key, Origin::New(&key)).await?;

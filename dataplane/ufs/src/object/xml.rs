@@ -218,7 +218,8 @@ pub(crate) fn error_document(document: &[u8]) -> ErrorDocument {
 
 /// Reads the tags of an object, and returns them in the form of a query.
 pub(crate) fn tags(document: &[u8]) -> Result<String, BadAnswer> {
-    let (mut query, mut tag) = (String::new(), [String::new(), String::new()]);
+    let mut query = String::new();
+    let mut tag = [String::new(), String::new()];
     let field = |name: &[u8]| {
         [&b"Key"[..], b"Value", b"Tag"]
             .iter()

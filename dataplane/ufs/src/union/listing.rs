@@ -15,7 +15,8 @@ type Pages = BoxStream<'static, Result<ListPage>>;
 /// The names of the first store, then the others of the second. Keeps a hash of each name, like every comparison.
 /// The first one is listed again, because another cluster may have moved files there in the meantime.
 pub(super) fn directory(stores: [Arc<dyn UnderStore>; 2], prefix: &[u8]) -> Pages {
-    let (prefix, mut seen) = (prefix.to_vec(), HashSet::new());
+    let prefix = prefix.to_vec();
+    let mut seen = HashSet::new();
     let second = stores[1].clone();
     let pages = stream::iter([0, 1, 0])
         .flat_map(move |at: usize| stores[at].list(&prefix, Depth::Directory));

@@ -184,7 +184,8 @@ impl Service {
     }
 
     async fn respond(&self, stream: TcpStream) {
-        let (mut stream, mut head) = (BufReader::new(stream), String::new());
+        let mut stream = BufReader::new(stream);
+        let mut head = String::new();
         while stream.read_line(&mut head).await.unwrap() > 2 {}
         let length = head
             .lines()
@@ -282,7 +283,8 @@ async fn credentials_are_reused_until_they_are_about_to_expire() {
         assert_eq!(service.exchanges.load(SeqCst), 2, "{}", cloud.uri);
 
         // Those of Azure are renewed 20 s before their end, the others earlier.
-        let (service, started) = (Service::start(cloud, 25).await, Instant::now());
+        let service = Service::start(cloud, 25).await;
+        let started = Instant::now();
         let store = service.store("trusted", "127.0.0.0/8");
         let mut requests = tokio::time::interval(Duration::from_millis(100));
         while service.exchanges.load(SeqCst) < 3 {

@@ -223,7 +223,8 @@ impl Gcs {
 
     fn list(&self, query: &HashMap<String, String>) -> Answer {
         let encode = |key: &str| utf8_percent_encode(key, NON_ALPHANUMERIC).to_string();
-        let (prefix, mut folded) = (&query["prefix"], BTreeSet::new());
+        let prefix = &query["prefix"];
+        let mut folded = BTreeSet::new();
         let mut text = "<ListBucketResult><EncodingType>url</EncodingType>".to_owned();
         for (key, object) in &self.objects {
             let Some(rest) = key.strip_prefix(prefix.as_str()) else {
@@ -233,7 +234,8 @@ impl Gcs {
                 folded.insert(&key[..=prefix.len() + slash]);
                 continue;
             }
-            let (key, size) = (encode(key), object.content.len());
+            let key = encode(key);
+            let size = object.content.len();
             let _ = write!(
                 text,
                 "<Contents><Key>{key}</Key><LastModified>2015-10-21T07:28:00Z</LastModified><ETag>{}</ETag><Size>{size}</Size></Contents>",
@@ -261,7 +263,8 @@ async fn receive(socket: &mut TcpStream) -> Option<Request> {
     let head = String::from_utf8(head).unwrap();
     let (first, rest) = head.split_once("\r\n").unwrap();
     let mut words = first.split(' ').map(str::to_owned);
-    let (method, target) = (words.next()?, words.next()?);
+    let method = words.next()?;
+    let target = words.next()?;
     let headers = rest.lines().filter_map(|line| line.split_once(": "));
     let headers: HashMap<_, _> = headers
         .map(|(name, value)| (name.to_lowercase(), value.to_owned()))
@@ -325,7 +328,8 @@ async fn start() -> (Arc<Mutex<Gcs>>, Arc<dyn UnderStore>, JoinSet<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
     let gcs = Arc::<Mutex<Gcs>>::default();
-    let (state, mut server) = (gcs.clone(), JoinSet::new());
+    let state = gcs.clone();
+    let mut server = JoinSet::new();
     server.spawn(async move {
         let mut connections = JoinSet::new();
         while let Ok((socket, _)) = listener.accept().await {

@@ -119,7 +119,8 @@ impl Changing<'_> {
 
 /// The operations for what programs have set between two moments.
 pub(super) fn changed_between(ino: Ino, before: &DraftRecord, now: &DraftRecord) -> Vec<Op> {
-    let (old, new) = (&before.attr, &now.attr);
+    let old = &before.attr;
+    let new = &now.attr;
     let set = SetAttr {
         mode: (new.mode != old.mode).then_some(new.mode),
         uid: (new.uid != old.uid).then_some(new.uid),

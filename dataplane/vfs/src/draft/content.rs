@@ -283,10 +283,8 @@ impl Changing<'_> {
     /// Allocates or zeroes a range, as `fallocate(2)` does. With `KEEP_SIZE`, space beyond the end of the file is checked for
     /// but not taken, because neither quotas nor the cache would count it. `Unsupported`: the mode moves bytes.
     pub(crate) async fn allocate(self, mode: FallocateFlags, mut range: Range<u64>) -> Result<()> {
-        let (keeps_size, what) = (
-            mode.contains(FallocateFlags::KEEP_SIZE),
-            mode - FallocateFlags::KEEP_SIZE,
-        );
+        let keeps_size = mode.contains(FallocateFlags::KEEP_SIZE);
+        let what = mode - FallocateFlags::KEEP_SIZE;
         let punches = what == FallocateFlags::PUNCH_HOLE && keeps_size;
         if !(punches || what.is_empty() || what == FallocateFlags::ZERO_RANGE) {
             let text = format!("fallocate does not support {mode:?}");

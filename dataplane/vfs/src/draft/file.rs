@@ -224,7 +224,8 @@ impl State {
     /// Applies a change of the content that a program has made.
     pub(super) fn change(&mut self, event: Event) {
         self.apply(event);
-        let (attr, now) = (&mut self.record.attr, now_ns());
+        let attr = &mut self.record.attr;
+        let now = now_ns();
         (attr.mtime_ns, attr.ctime_ns) = (now, now);
         if attr.has_xattrs {
             forget_bytes(&mut self.record.xattrs);

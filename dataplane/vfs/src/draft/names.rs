@@ -105,7 +105,8 @@ impl Turn<'_> {
     /// Records the name and the key that it has after a rename. `found`: what the masters have there. If that is the version
     /// of another program, the draft keeps its own base, so that its next upload is a conflict.
     pub(crate) async fn settle(&self, place: Place, found: Attr) -> Result<()> {
-        let (namespace, ino) = (self.context.vfs.namespace(), found.ino);
+        let namespace = self.context.vfs.namespace();
+        let ino = found.ino;
         namespace.distrust(ino);
         let file = namespace.file_at_its_key(ino).await?;
         if !is_base_of(&self.record(), &found, &file) {
@@ -174,7 +175,8 @@ impl Turn<'_> {
         if suspicions == 0 {
             return Ok(());
         }
-        let (vfs, record) = (&self.context.vfs, self.record());
+        let vfs = &self.context.vfs;
+        let record = self.record();
         let era = vfs.namespace().confirm_loss(|| true).await;
         // The number of a stray's directory says nothing about its key.
         let is_placed = era == Ino(0) || !self.is_stray(era);
@@ -197,7 +199,8 @@ impl Turn<'_> {
 
     /// Takes a name that its scratch inode has now; `false` if there is none.
     pub(crate) async fn find_name(&self) -> Result<bool> {
-        let (namespace, ino) = (self.context.vfs.namespace(), self.ino());
+        let namespace = self.context.vfs.namespace();
+        let ino = self.ino();
         if ino == Ino(0) {
             return Ok(false);
         }

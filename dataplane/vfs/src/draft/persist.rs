@@ -139,7 +139,8 @@ impl Changing<'_> {
     pub(crate) async fn stream(self) {
         let (file, event) = {
             let state = &mut *self.edit();
-            let (record, streaming) = (&state.record, &mut state.content.streaming);
+            let record = &state.record;
+            let streaming = &mut state.content.streaming;
             let event = if *streaming == Streaming::Broken {
                 *streaming = Streaming::Off;
                 StreamEvent::Aborted
@@ -147,7 +148,8 @@ impl Changing<'_> {
                 && !record.is_scratch()
                 && let Some(range) = streaming.announce()
             {
-                let (mount, key) = (record.mount, record.key.clone());
+                let mount = record.mount;
+                let key = record.key.clone();
                 StreamEvent::Written { mount, key, range }
             } else {
                 return;
@@ -408,7 +410,9 @@ impl Turn<'_> {
 
     /// Uploads content, and returns what the under store has then. After a conflict, `record` has another name.
     async fn upload(&self, record: &mut DraftRecord, written: Arc<File>) -> Result<Fingerprint> {
-        let (mount, key, stored) = (record.mount, record.key.clone(), record.stored.clone());
+        let mount = record.mount;
+        let key = record.key.clone();
+        let stored = record.stored.clone();
         let (is_streamed, is_exclusive) = {
             let mut state = self.edit();
             let is_first = state.is_claimed && !record.maybe_stored && state.unanswered.is_none();

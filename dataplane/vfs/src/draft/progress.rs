@@ -276,8 +276,10 @@ mod tests {
 
     #[test]
     fn only_news_about_the_latest_revision_advances_the_stage() {
-        let (first, second) = (Revision(1), Revision(2));
-        let (refused, stays_refused) = (Refused("full".into()), Stage::Refused("full".into()));
+        let first = Revision(1);
+        let second = Revision(2);
+        let refused = Refused("full".into());
+        let stays_refused = Stage::Refused("full".into());
         let table: [(&[Event], Stage); 15] = [
             (&[], Stage::Published),
             (&[Refused("late".into())], Stage::Published),

@@ -204,7 +204,8 @@ impl MetaCache {
         let (_, known) = all
             .iter()
             .find(|(dir, known)| *dir == parent && known.value.contains(name))?;
-        let (until, epoch) = (known.until, known.epoch);
+        let until = known.until;
+        let epoch = known.epoch;
         self.trusted(
             Cached {
                 value: None,

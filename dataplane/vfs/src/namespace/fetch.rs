@@ -188,7 +188,8 @@ impl View {
         request: v1::OpenFileRequest,
     ) -> Result<FileRef> {
         let ask = || {
-            let (calls, request) = (self.master.calls(), request.clone());
+            let calls = self.master.calls();
+            let request = request.clone();
             async move { calls.open_file(request).await }
         };
         let answer = self.master.retrying(what, ask).await?;

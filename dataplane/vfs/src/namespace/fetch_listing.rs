@@ -265,7 +265,8 @@ impl View {
             })
         };
         let ask = |master: Voter| async move {
-            let (mut stream, mut parts) = (master.read_dir(request.clone()).await?, self.parts());
+            let mut stream = master.read_dir(request.clone()).await?;
+            let mut parts = self.parts();
             while let Some(message) = stream.message().await? {
                 parts.add(message);
                 if let Err(error) = parts.settle(self).await {

@@ -210,7 +210,8 @@ impl Namespace {
     /// receivers of [`Namespace::invalidations`]. Takes one call to the leader. If the `Watch` stream cannot vouch for the
     /// changes, everything is invalidated instead. Fails if no master answers.
     pub async fn catch_up(&self) -> Result<()> {
-        let (view, master) = (&self.view, &self.view.master);
+        let view = &self.view;
+        let master = &self.view.master;
         let Some(session) = &self.session else {
             // Nothing is cached, but later questions must not join earlier ones.
             view.distrust_all();
@@ -248,14 +249,16 @@ impl Namespace {
 
     /// An inode with the first of its names. `NotFound`: it has none.
     pub async fn resolve_inode(&self, ino: Ino) -> Result<Resolved> {
-        let (path, ino) = (Bytes::new(), ino.0);
+        let path = Bytes::new();
+        let ino = ino.0;
         self.ask_resolve(v1::ResolveRequest { path, ino }).await
     }
 
     async fn ask_resolve(&self, request: v1::ResolveRequest) -> Result<Resolved> {
         let master = &self.view.master;
         let ask = || {
-            let (calls, request) = (master.calls(), request.clone());
+            let calls = master.calls();
+            let request = request.clone();
             async move { calls.resolve(request).await }
         };
         let answer = master.retrying("resolve", ask).await?;
@@ -277,7 +280,8 @@ impl Namespace {
 
     /// `strictly`: a question that this call asks itself has a strict name compared with the store.
     async fn ask_lookup(&self, parent: Ino, name: &Name, strictly: bool) -> Result<Answer> {
-        let (view, questions) = (&self.view, &self.questions);
+        let view = &self.view;
+        let questions = &self.questions;
         let is_own = AtomicBool::new(false);
         let answer = |LookedUp { found, is_strict }| Answer {
             found,
@@ -361,7 +365,8 @@ impl Namespace {
         if !of.has_xattrs {
             return Ok(Xattrs::default());
         }
-        let (master, ino) = (&self.view.master, of.ino.0);
+        let master = &self.view.master;
+        let ino = of.ino.0;
         let ask = || {
             let mut metadata = master.metadata();
             async move { metadata.xattrs(v1::XattrsRequest { ino }).await }
@@ -414,7 +419,8 @@ impl Namespace {
 
     /// The leased attributes and the tag of a file, unless its reference is at hand.
     pub(crate) fn tagged(&self, ino: Ino) -> Option<(Attr, Tag)> {
-        let (cache, trust) = (&self.view.cache, Trust::Leased(Instant::now()));
+        let cache = &self.view.cache;
+        let trust = Trust::Leased(Instant::now());
         let (attr, tag) = cache.listed(ino, trust)?.value;
         let tag = tag?;
         cache.file(ino, trust).is_none().then_some((attr, tag))
@@ -465,7 +471,8 @@ impl Namespace {
     pub async fn is_current(&self, file: &FileRef) -> Result<bool> {
         let master = &self.view.master;
         let ask = || {
-            let (mut metadata, file) = (master.metadata(), v1::FileRef::from(file.clone()));
+            let mut metadata = master.metadata();
+            let file = v1::FileRef::from(file.clone());
             async move { metadata.is_current(file).await }
         };
         tokio::select! {
@@ -492,7 +499,8 @@ impl Namespace {
         count: usize,
         scope: Scope,
     ) -> Result<Vec<FileRef>> {
-        let (mark, now) = (self.view.cache.mark(), Instant::now());
+        let mark = self.view.cache.mark();
+        let now = Instant::now();
         let scope = match scope {
             Scope::Directory => following_request::Scope::Directory,
             Scope::Listed => following_request::Scope::Listed,
@@ -521,7 +529,8 @@ impl Namespace {
     pub async fn usage(&self, path: &str) -> Result<Usage> {
         let master = &self.view.master;
         let ask = || {
-            let (mut metadata, path) = (master.metadata(), path.to_owned());
+            let mut metadata = master.metadata();
+            let path = path.to_owned();
             async move { metadata.usage(v1::UsageRequest { path }).await }
         };
         let usage = master.retrying("usage", ask).await?.into_inner();
@@ -535,7 +544,8 @@ impl Namespace {
     pub async fn quotas(&self, request: v1::QuotasRequest) -> Result<v1::QuotasResponse> {
         let master = &self.view.master;
         let ask = || {
-            let (mut metadata, request) = (master.metadata(), request.clone());
+            let mut metadata = master.metadata();
+            let request = request.clone();
             async move { metadata.quotas(request).await }
         };
         Ok(master.retrying("quotas", ask).await?.into_inner())
@@ -546,7 +556,8 @@ impl Namespace {
     pub async fn report_stale(&self, file: &FileRef) -> Result<()> {
         let master = &self.view.master;
         let report = || {
-            let (mut metadata, file) = (master.metadata(), v1::FileRef::from(file.clone()));
+            let mut metadata = master.metadata();
+            let file = v1::FileRef::from(file.clone());
             async move { metadata.report_stale(file).await }
         };
         tokio::select! {

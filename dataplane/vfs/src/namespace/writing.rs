@@ -156,7 +156,8 @@ impl Namespace {
         let is_publish = published.is_some();
         let is_rename = matches!(op, Op::Rename { .. });
         let cache = &self.view.cache;
-        let (mark, asked) = (cache.mark(), Instant::now());
+        let mark = cache.mark();
+        let asked = Instant::now();
         if let Op::Remove { parent, .. } = op {
             cache.unfold(parent, asked);
         }

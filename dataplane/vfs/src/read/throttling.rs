@@ -96,7 +96,8 @@ mod tests {
 
     #[test]
     fn a_wait_ends_after_ten_minutes_and_a_later_one_starts_anew() {
-        let (mut wait, start) = (Wait::default(), Instant::now());
+        let mut wait = Wait::default();
+        let start = Instant::now();
         let mut goes_on = |seconds| wait.goes_on(start + Duration::from_secs(seconds));
         assert!((0..600).step_by(30).all(&mut goes_on));
         assert_eq!([600, 630, 1_000].map(goes_on), [false, false, true]);

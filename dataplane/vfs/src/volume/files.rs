@@ -155,7 +155,8 @@ impl Volume {
             // A draft that is abandoned keeps its id while it is read.
             let ino = find().filter(|_| self.drafts.get(id).is_none());
             let (record, asking) = self.locate_with(ino.ok_or_else(gone)?, true).await?;
-            let (attr, place) = (record.attr, record.place.clone().ok_or_else(gone)?);
+            let attr = record.attr;
+            let place = record.place.clone().ok_or_else(gone)?;
             let ino = attr.ino;
             self.gather_strays(place.0, Some(&place.1)).await?;
             if self.shown_at(place.0, &place.1).is_some() || !is_meant(&record) {
@@ -223,7 +224,8 @@ impl Volume {
         is_leased: bool,
     ) -> Result<(DraftRecord, Option<Asking<'_>>)> {
         let asking = is_leased.then(|| self.holder.ask());
-        let (vfs, namespace) = (self.vfs(), self.namespace());
+        let vfs = self.vfs();
+        let namespace = self.namespace();
         let ino = vfs.attr(ino).await?.value.ino;
         let found = tokio::try_join!(
             namespace.try_file_to_write(ino, asking.as_ref().map(Asking::request), None),

@@ -46,7 +46,8 @@ impl Volume {
             };
             let asked = Arc::new(asked);
             for file in held.matching(|it| !it.is_leaving && is_due(it, &asked)) {
-                let (volume, asked) = (self.clone(), asked.clone());
+                let volume = self.clone();
+                let asked = asked.clone();
                 file.state().is_leaving = true;
                 tasks.spawn(async move {
                     let _turn = file.turn.lock().await;

@@ -144,7 +144,8 @@ impl Volume {
     }
 
     async fn start_locking(&self, on: Lockable, family: LockFamily) -> Result<Arc<HeldFile>> {
-        let (held, file) = (self.held()?, self.identify(on).await?);
+        let held = self.held()?;
+        let file = self.identify(on).await?;
         // The masters would take a file that has had the name for this one.
         for former in held.matching(|it| it.family == family && it.file.is_same(&file)) {
             let _turn = former.turn.lock().await;
@@ -196,7 +197,8 @@ impl Volume {
     }
 
     async fn lock_now(&self, on: Lockable, request: LockRequest) -> Result<Locked> {
-        let (held, is_unlock) = (self.held()?, request.kind == LockKind::Unlock);
+        let held = self.held()?;
+        let is_unlock = request.kind == LockKind::Unlock;
         let file = match held.find(on.id, on.serial, request.family) {
             Some(file) => file,
             None if is_unlock => return Ok(Locked::Granted(Outdated::Nothing)),
@@ -274,7 +276,8 @@ impl Volume {
 
     /// Has the masters decide on a request. What was written is published before an exclusive lock is given up.
     async fn ask(&self, file: &HeldFile, on: Lockable, lock: &Lock) -> Result<Locked> {
-        let (held, is_unlock) = (self.held()?, lock.kind == LockKind::Unlock);
+        let held = self.held()?;
+        let is_unlock = lock.kind == LockKind::Unlock;
         if file.state().may_be_taken {
             self.hand_over(file).await?;
         }
@@ -313,7 +316,8 @@ impl Volume {
 
     /// Fails if the session has expired since the file got its other locks.
     fn note_grant(&self, file: &HeldFile) -> Result<()> {
-        let (epoch, mut state) = (Some(self.held()?.session.epoch()), file.state());
+        let epoch = Some(self.held()?.session.epoch());
+        let mut state = file.state();
         if state.is_locked() && state.epoch != epoch {
             return Err(lost_lock());
         }

@@ -450,7 +450,8 @@ impl Volume {
     }
 
     async fn name_draft(&self, draft: &Arc<Draft>, place: Place) -> Result<()> {
-        let (dir, size) = (place.0, draft.attr().size);
+        let dir = place.0;
+        let size = draft.attr().size;
         let (mount, prefix) = self.vfs().keys_in(dir).await?;
         let key = [&prefix, place.1.as_bytes()].concat().into();
         self.quotas.admit((mount, &key), size, size).await?;

@@ -83,13 +83,11 @@ impl Volume {
             recalls.retain(|id, _| response.recalls.iter().any(|recall| recall.id == *id));
             for recall in response.recalls {
                 recalls.entry(recall.id).or_insert_with(|| {
-                    let (state, ended) = (
-                        RecallState {
-                            id: recall.id,
-                            ..RecallState::default()
-                        },
-                        CancellationToken::new(),
-                    );
+                    let state = RecallState {
+                        id: recall.id,
+                        ..RecallState::default()
+                    };
+                    let ended = CancellationToken::new();
                     tokio::spawn(self.clone().obey(recall, answers.clone(), ended.clone()));
                     (state, ended.drop_guard())
                 });

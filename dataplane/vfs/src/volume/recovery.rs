@@ -36,7 +36,8 @@ impl Volume {
         for left in left {
             let place = self.find_place(&left).await?;
             let is_lost = place.is_none() && left.record.place.is_some();
-            let (mut record, content) = (left.record, Arc::new(left.content));
+            let mut record = left.record;
+            let content = Arc::new(left.content);
             record.place = place.or(record.place);
             // The record of a scratch file does not show whether it was published.
             record.maybe_stored |= record.is_scratch();
@@ -73,7 +74,8 @@ impl Volume {
 
     /// The directory and name of a dirty file: where they were, or by its path.
     async fn find_place(&self, left: &KeptDraft) -> Result<Option<Place>> {
-        let (record, path) = (&left.record, &left.path);
+        let record = &left.record;
+        let path = &left.path;
         let Some((former, name)) = &record.place else {
             return Ok(None);
         };

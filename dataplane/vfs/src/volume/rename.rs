@@ -167,7 +167,8 @@ impl Volume {
             .map(|draft| async move { self.commit_now(&draft).await })
             .buffer_unordered(PARALLEL);
         committed.try_collect::<()>().await?;
-        let (volume, dirs) = (self.clone(), dirs.to_vec());
+        let volume = self.clone();
+        let dirs = dirs.to_vec();
         let (answer, answered) = oneshot::channel();
         // It outlasts the call: an upload that got a turn before the next rename has ended would use the old key.
         tokio::spawn(as_user(user(), async move {

@@ -23,7 +23,8 @@ impl Volume {
 
     /// The drafts of a locked file, and before them those of its directory that some processes write, such as a journal.
     fn written_under(&self, file: &HeldFile, processes: BTreeSet<u32>) -> Vec<Arc<Draft>> {
-        let (own, dir) = (self.drafts_of(file), file.state().file.dir);
+        let own = self.drafts_of(file);
+        let dir = file.state().file.dir;
         let ids = processes
             .into_iter()
             .flat_map(|it| self.context.written_by(it));
@@ -125,7 +126,8 @@ impl Volume {
         on: Lockable,
         asks_store: bool,
     ) -> Result<Option<Ino>> {
-        let (draft, known) = (self.drafts.get(on.id), file.state().file.clone());
+        let draft = self.drafts.get(on.id);
+        let known = file.state().file.clone();
         let place = draft
             .as_ref()
             .map_or(Some((known.dir, known.name)), |it| it.place());

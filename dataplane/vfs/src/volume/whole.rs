@@ -108,7 +108,8 @@ impl Steps for Whole {
     async fn publish(&mut self, stored: Receipt, since: u64) -> Result<Option<KeyEntry>> {
         match &mut self.way {
             Way::Name(record, _) => {
-                let (attr, now) = (&mut record.attr, now_ns());
+                let attr = &mut record.attr;
+                let now = now_ns();
                 (attr.mtime_ns, attr.ctime_ns, attr.atime_ns) = (now, now, now);
                 let publish = record.publication(stored.content, record.stored.clone())?;
                 self.volume

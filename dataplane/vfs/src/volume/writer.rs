@@ -226,7 +226,8 @@ impl Writer {
             Sink::Whole(whole) if whole.lock().await.is_none() => return Ok(()),
             Sink::Whole(_) => return self.commit().await,
         };
-        let (volume, draft) = (self.volume.clone(), draft.clone());
+        let volume = self.volume.clone();
+        let draft = draft.clone();
         draft.start_closing();
         let is_finished = self.is_finished();
         // It continues when the caller gives up.
@@ -254,7 +255,8 @@ impl Drop for Writer {
             && !*self.has_ended.get_mut()
             && !self.volume.context.is_detached()
         {
-            let (volume, draft) = (self.volume.clone(), draft.clone());
+            let volume = self.volume.clone();
+            let draft = draft.clone();
             let runtime = &self.volume.context.runtime;
             runtime.spawn(async move { draft.change(|it| volume.abort(it)).await });
         }

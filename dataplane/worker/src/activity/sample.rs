@@ -88,13 +88,12 @@ mod tests {
     #[test]
     fn a_sample_predicts_what_all_files_would_do_at_twice_the_size() {
         const FILES: u64 = 100_000;
-        let (capacity, kind) = (FILES * 4096 / 5, PolicyKind::Steady);
+        let capacity = FILES * 4096 / 5;
+        let kind = PolicyKind::Steady;
         let skewed = |n: u64| (xxh3_64(&n.to_be_bytes()) % FILES).pow(3) / FILES.pow(2);
         for workload in [|n| n % FILES, skewed] {
-            let (mut sample, mut whole) = (
-                Sample::new(kind),
-                SimulatedTier::new(policy::new(kind), 2 * capacity),
-            );
+            let mut sample = Sample::new(kind);
+            let mut whole = SimulatedTier::new(policy::new(kind), 2 * capacity);
             sample.resize(capacity);
             let mut fetches = 0;
             for n in 0..4 * FILES {
@@ -114,10 +113,8 @@ mod tests {
                 }
             }
             let twice = sample.predictions()[2];
-            let (predicted, real) = (
-                twice.fetches as f64 / twice.opens as f64,
-                fetches as f64 / (4 * FILES) as f64,
-            );
+            let predicted = twice.fetches as f64 / twice.opens as f64;
+            let real = fetches as f64 / (4 * FILES) as f64;
             assert!(
                 sample.shift >= 3 && (predicted - real).abs() < 0.05,
                 "{predicted} for {real}"

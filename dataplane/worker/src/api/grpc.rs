@@ -57,7 +57,8 @@ impl WorkerService {
         files: &[FileId],
         each: impl Fn(&Engine, FileId) -> Result<Option<u64>, forebay_cache::Error> + Send + 'static,
     ) -> Result<Response<FilesResponse>, Status> {
-        let (engine, files) = (self.engine.clone(), files.to_vec());
+        let engine = self.engine.clone();
+        let files = files.to_vec();
         let all = move || {
             let mut sum = FilesResponse::default();
             for id in files {
@@ -138,7 +139,8 @@ impl WorkerData for WorkerService {
         &self,
         request: Request<ListRequest>,
     ) -> Result<Response<Self::ListStream>, Status> {
-        let (store, request) = (self.engine.store.clone(), request.into_inner());
+        let store = self.engine.store.clone();
+        let request = request.into_inner();
         let (out, mut messages) = mpsc::channel(2);
         self.engine.disk.start(move || {
             store.await_loaded();
@@ -158,7 +160,8 @@ impl WorkerData for WorkerService {
         let file = self
             .reads
             .permitted(caller(&request), request.get_ref().file.clone())?;
-        let (store, pages) = (&self.engine.store, &request.get_ref().pages);
+        let store = &self.engine.store;
+        let pages = &request.get_ref().pages;
         let place = self
             .kept
             .clone()
@@ -176,10 +179,8 @@ impl WorkerData for WorkerService {
             .get_proven(&file)
             .map(|file| store.lease(&file))
             .filter(|lease| has_all(lease.file()));
-        let (lease, shutdown) = (
-            lease.ok_or_else(|| status(Code::NotFound, "the bytes are not cached here"))?,
-            self.engine.shutdown.clone(),
-        );
+        let lease = lease.ok_or_else(|| status(Code::NotFound, "the bytes are not cached here"))?;
+        let shutdown = self.engine.shutdown.clone();
         Ok(Response::new(
             stream::pending()
                 .take_until(async move {
@@ -194,7 +195,8 @@ impl WorkerData for WorkerService {
         &self,
         request: Request<FreeMountRequest>,
     ) -> Result<Response<FilesResponse>, Status> {
-        let (engine, mount) = (self.engine.clone(), request.get_ref().mount);
+        let engine = self.engine.clone();
+        let mount = request.get_ref().mount;
         let free = move || {
             engine.store.await_loaded();
             let (files, bytes) = engine
@@ -213,7 +215,8 @@ impl WorkerData for WorkerService {
         &self,
         request: Request<Streaming<LoadFile>>,
     ) -> Result<Response<Self::LoadStream>, Status> {
-        let (engine, limiter) = (self.engine.clone(), Arc::new(BandwidthLimiter::default()));
+        let engine = self.engine.clone();
+        let limiter = Arc::new(BandwidthLimiter::default());
         let results = request
             .into_inner()
             .map(move |file| load(engine.clone(), limiter.clone(), file))

@@ -20,7 +20,8 @@ impl WorkerInsight for InsightService {
         &self,
         _: Request<InspectRequest>,
     ) -> Result<Response<InspectResponse>, Status> {
-        let (engine, store) = (&self.0, self.0.store.clone());
+        let engine = &self.0;
+        let store = self.0.store.clone();
         let mark = engine.disk.blocking(move || store.scrub_mark()).await;
         let facts = Some(WorkerFacts {
             kernel: rustix::system::uname()

@@ -160,10 +160,12 @@ impl ReadStream {
         }
         if let Origin::Held { file, lease } = &self.origin {
             let piece = self.range.start..step(self.range.start, self.range.end, CHUNK);
-            let (cached, pages) = (lease.file(), pages_of(piece.clone(), self.file_ref.size()));
+            let cached = lease.file();
+            let pages = pages_of(piece.clone(), self.file_ref.size());
             if !cached.is_verified() {
-                let (store, cached, pages) =
-                    (self.engine.store.clone(), cached.clone(), pages.clone());
+                let store = self.engine.store.clone();
+                let cached = cached.clone();
+                let pages = pages.clone();
                 let verified = self
                     .engine
                     .disk

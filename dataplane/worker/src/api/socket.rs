@@ -269,7 +269,9 @@ impl Connection {
     }
 
     async fn stream(&self, stream: LocalStream, passed: Option<OwnedFd>) -> Result<Answer> {
-        let (mount, key, range) = (MountId(stream.mount), stream.key, stream.start..stream.end);
+        let mount = MountId(stream.mount);
+        let key = stream.key;
+        let range = stream.start..stream.end;
         let event = if range.is_empty() {
             StreamEvent::Aborted
         } else {

@@ -34,7 +34,8 @@ impl Copies for CopyService {
         &self,
         request: Request<Streaming<CopyTask>>,
     ) -> Result<Response<Self::CopyStream>, Status> {
-        let (engine, mut messages) = (self.0.clone(), request.into_inner());
+        let engine = self.0.clone();
+        let mut messages = request.into_inner();
         let task = messages.message().await?;
         let task = task.ok_or_else(|| status(Code::InvalidArgument, "the call has no task"))?;
         let (events, mut sent) = mpsc::channel(1);

@@ -35,7 +35,8 @@ pub(super) async fn run(
     task: CopyTask,
     leader: &Leader,
 ) -> Result<CopyEvent> {
-    let (from, side) = (side_of(task.source_store()), side_of(task.store()));
+    let from = side_of(task.source_store());
+    let side = side_of(task.store());
     let invalid = || Error::new(Code::InvalidArgument, "the task is incomplete");
     let file = FileRef::try_from(task.source.ok_or_else(invalid)?).map_err(|_| invalid())?;
     if task.is_held {
@@ -46,10 +47,8 @@ pub(super) async fn run(
         });
     }
     let generation = |at: usize| task.generations.last_chunk::<2>().map(|both| both[at]);
-    let (mount, store) = (
-        MountId(task.mount),
-        open(engine, file.mount, from, generation(0)).await?,
-    );
+    let mount = MountId(task.mount);
+    let store = open(engine, file.mount, from, generation(0)).await?;
     let mounted = engine.sources.mounted(mount).await?;
     let copy = Task {
         engine,
@@ -359,7 +358,8 @@ impl Task<'_> {
 
     async fn store_parts(&self, writer: &dyn StoreWriter) -> Result<(Fingerprint, Sums)> {
         let ranges = steps(self.all(), self.part_size(writer)?);
-        let (started, mut sums) = (self.start_upload(writer).await?, Sums::new());
+        let started = self.start_upload(writer).await?;
+        let mut sums = Sums::new();
         let parts = stream::iter(ranges.zip(1..))
             .map(|(range, number)| self.store_part(writer, &started.upload, number, range));
         let parts = parts
@@ -434,10 +434,8 @@ impl Task<'_> {
     }
 
     async fn store_scratch(&self) -> Result<(Fingerprint, Sums)> {
-        let (content, mut sums) = (
-            Arc::new(self.engine.drafts.create_draft(self.to.mount).await?),
-            Sums::new(),
-        );
+        let content = Arc::new(self.engine.drafts.create_draft(self.to.mount).await?);
+        let mut sums = Sums::new();
         for range in steps(self.all(), PART_SIZE) {
             self.ask(Kind::Part, &range).await?;
             let _room = self

@@ -116,7 +116,8 @@ impl Dirty {
             file: Some(record.into()),
         };
         let ask = || {
-            let (mut client, request) = (master.write_back(), request.clone());
+            let mut client = master.write_back();
+            let request = request.clone();
             async move { client.enter(request).await }
         };
         let file = match after_renames(|| master.retrying("publish", ask)).await {

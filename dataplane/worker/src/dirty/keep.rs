@@ -217,10 +217,8 @@ impl Dirty {
                 (row.digest, delta) =
                     Some(shipment.finish(&self.holders, content, &links).await?).unzip();
             }
-            let (here, there) = (
-                self.put(content, &row, is_modified),
-                links.seal(&row, delta),
-            );
+            let here = self.put(content, &row, is_modified);
+            let there = links.seal(&row, delta);
             // Both disks sync at the same time.
             let (is_kept, sealed) = if row.is_durable {
                 join(here, there).await
@@ -229,12 +227,10 @@ impl Dirty {
             } else {
                 return Ok(false);
             };
-            let (is_kept, is_refused) = (
-                is_kept?,
-                sealed
-                    .as_ref()
-                    .is_err_and(|error| error.code == Code::Stale),
-            );
+            let is_kept = is_kept?;
+            let is_refused = sealed
+                .as_ref()
+                .is_err_and(|error| error.code == Code::Stale);
             if !(is_kept && is_refused && shipment.as_mut().is_some_and(|it| it.widen())) {
                 return sealed.map(|()| is_kept);
             }
@@ -266,10 +262,8 @@ impl Dirty {
                 .map(|entry| entry.row.holders.clone());
             let holders = known.or_else(|| self.sources.holders(mount, spec.copies() - 1))?;
             let links = self.holders.links(&holders, mount).await.ok()?;
-            let (mut shipment, holders) = (
-                self.holders.shipment(Some(changes)).await,
-                self.holders.clone(),
-            );
+            let mut shipment = self.holders.shipment(Some(changes)).await;
+            let holders = self.holders.clone();
             // Each of its calls has a time limit.
             (!shipment.has_failed).then(|| {
                 self.disk.spawn(async move {

@@ -180,7 +180,9 @@ impl Dirty {
         is_modified: bool,
     ) -> Result<bool> {
         let mut new = Entry::new(id_of(content)?, row.clone(), size(content)?);
-        let (store, table, content) = (self.store.clone(), self.table.clone(), content.clone());
+        let store = self.store.clone();
+        let table = self.table.clone();
+        let content = content.clone();
         // One step, which is completed even if the caller gives up.
         let keep = move || {
             let is_kept =
@@ -251,7 +253,9 @@ impl Dirty {
 
     /// Removes a dirty file from this worker only.
     pub(crate) async fn remove(&self, content: Arc<File>) -> Result<()> {
-        let (store, table, id) = (self.store.clone(), self.table.clone(), id_of(&content)?);
+        let store = self.store.clone();
+        let table = self.table.clone();
+        let id = id_of(&content)?;
         let removed = self.disk.run(move || {
             table.lock().end(id);
             store.dirty.remove(&content)
@@ -261,7 +265,8 @@ impl Dirty {
 
     /// Opens the content of an entry. `None`: it was removed meanwhile, or is lost.
     pub(crate) async fn open(&self, entry: &Entry) -> Result<Option<Arc<File>>> {
-        let (store, id) = (self.store.clone(), entry.content);
+        let store = self.store.clone();
+        let id = entry.content;
         let opened = self.disk.run(move || store.dirty.open(id)).await;
         let content = opened.map_err(|error| unreadable(&error))?;
         let mut table = self.table.lock();

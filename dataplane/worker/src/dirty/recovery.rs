@@ -116,10 +116,8 @@ impl Recovery {
     }
 
     async fn check_origin(&self, origin: u64, replicas: Vec<Entry>) -> Result<()> {
-        let (asked, ids) = (
-            Instant::now(),
-            replicas.iter().map(|entry| entry.row.id).collect(),
-        );
+        let asked = Instant::now();
+        let ids = replicas.iter().map(|entry| entry.row.id).collect();
         let response = self.engine.dirty.holders.check(origin, ids).await;
         let mut orphans = Vec::new();
         for replica in replicas {
@@ -186,7 +184,8 @@ impl Recovery {
     }
 
     async fn store_orphans(&self) {
-        let (mut running, mut busy) = (FuturesUnordered::new(), HashSet::new());
+        let mut running = FuturesUnordered::new();
+        let mut busy = HashSet::new();
         loop {
             for orphan in self.due_orphans(&busy) {
                 let key = (orphan.mount(), orphan.content);
@@ -297,7 +296,8 @@ impl Recovery {
     /// because its mount was unmounted, or because a stopping worker reaches no master.
     async fn successor(&self, orphan: &Entry) -> Result<Option<MountId>> {
         let ask = || {
-            let (mut client, mount) = (self.master.write_back(), orphan.mount().0);
+            let mut client = self.master.write_back();
+            let mount = orphan.mount().0;
             async move { client.lost(LostRequest { mount }).await }
         };
         match self.master.retrying("find a mount", ask).await {
@@ -309,7 +309,8 @@ impl Recovery {
             }
             _ => return Ok(None),
         }
-        let (uri, path) = (&orphan.row.uri, &orphan.row.mount_path);
+        let uri = &orphan.row.uri;
+        let path = &orphan.row.mount_path;
         let missing = || {
             let text =
                 format!("the masters have lost its mount: mount {uri} for writing at {path} again");
@@ -386,7 +387,8 @@ impl Recovery {
 /// Tells the masters of a stored file. Fails only if it is worth trying again.
 pub(super) async fn publish(master: &Master, stored: &DraftRecord) -> Result<()> {
     let publish = || {
-        let (mut client, file) = (master.write_back(), DraftRow::from(stored.clone()));
+        let mut client = master.write_back();
+        let file = DraftRow::from(stored.clone());
         async move { client.publish(file).await }
     };
     match master.retrying("publish", publish).await {

@@ -201,7 +201,8 @@ impl UnsentService {
         }
         let opened = self.engine.disk.blocking(move || File::open(&unsent.path));
         let content = Arc::new(opened.await.map_err(|error| unreadable(&error))?);
-        let (engine, record) = (&self.engine, DraftRecord { mount, ..file });
+        let engine = &self.engine;
+        let record = DraftRecord { mount, ..file };
         let stored = match engine.uploads.upload_record(&content, record.clone()).await {
             Err(conflict) if conflict.code == Code::Stale => {
                 engine
@@ -256,7 +257,8 @@ impl unsent_server::Unsent for UnsentService {
     type ListStream = BoxStream<'static, std::result::Result<UnsentFile, Status>>;
 
     async fn list(&self, _: Request<ListUnsentRequest>) -> Answer<Self::ListStream> {
-        let (this, store) = (self.clone(), self.engine.store.clone());
+        let this = self.clone();
+        let store = self.engine.store.clone();
         let ids = self.engine.disk.blocking(move || store.unsent.ids()).await;
         let unsent = stream::iter(ids).filter_map(move |id| {
             let this = this.clone();

@@ -87,7 +87,8 @@ impl Drafts {
 
     /// Creates a file without a name for content of a mount that clients can change.
     pub(crate) async fn create_draft(&self, mount: MountId) -> Result<File> {
-        let (mounted, mount) = (self.written(mount).await?, self.present(mount));
+        let mounted = self.written(mount).await?;
+        let mount = self.present(mount);
         if !mounted.spec().is_writable() && !mounted.spec().is_scratch() {
             let path = &mounted.spec().path;
             let text = format!("{path} is mounted read-only: mount it with write=through");
@@ -113,7 +114,8 @@ impl Drafts {
         file: &FileRef,
         checksums: Vec<u32>,
     ) -> Result<()> {
-        let (store, file) = (self.store.clone(), file.clone());
+        let store = self.store.clone();
+        let file = file.clone();
         let adopted = self
             .disk
             .sized(file.size(), move || {
@@ -124,7 +126,8 @@ impl Drafts {
     }
 
     pub(crate) async fn part(&self, content: &Arc<File>, range: Range<u64>) -> Result<Bytes> {
-        let (content, mut buffer) = (content.clone(), self.buffers.take(range.end - range.start));
+        let content = content.clone();
+        let mut buffer = self.buffers.take(range.end - range.start);
         let read = self.disk.sized(range.end - range.start, move || {
             content.read_exact_at(&mut buffer.bytes, range.start)?;
             Ok(Bytes::from_owner(buffer))

@@ -31,7 +31,9 @@ impl Drafts {
         let bytes = wanted.range.end - wanted.range.start;
         // On a disk, this only asks for the free space.
         if !is_in_memory(&draft) {
-            let (store, draft, wanted) = (self.store.clone(), draft.clone(), wanted.clone());
+            let store = self.store.clone();
+            let draft = draft.clone();
+            let wanted = wanted.clone();
             if let Some(ahead) = self
                 .disk
                 .run(move || try_reserve(&store, &draft, &wanted))
@@ -54,7 +56,8 @@ impl Drafts {
     ) -> Result<T> {
         let deadline = Instant::now() + EVICTION_TIMEOUT;
         while Instant::now() < deadline {
-            let (store, attempt) = (self.store.clone(), attempt.clone());
+            let store = self.store.clone();
+            let attempt = attempt.clone();
             // A dirty file can be evicted after its upload.
             let may_get_more = self.held.lock().frees_space_beside(own);
             match self.disk.blocking(move || attempt(&store)).await {
@@ -71,7 +74,8 @@ impl Drafts {
 
 /// `None`: cached files have to be evicted first.
 fn try_reserve(store: &Store, draft: &File, wanted: &Reservation) -> Result<Option<u64>> {
-    let (bytes, is_memory) = (wanted.range.end - wanted.range.start, is_in_memory(draft));
+    let bytes = wanted.range.end - wanted.range.start;
+    let is_memory = is_in_memory(draft);
     let (free, min_free) = store.space_beside(draft).unwrap_or((u64::MAX, 0));
     let needed = bytes.saturating_add(min_free);
     if min_free == 0 && !is_memory {

@@ -138,7 +138,8 @@ impl FillHandle {
 
     /// Verifies the checksums of pages in `range` that were cached by a previous process.
     async fn verify(&self, range: &Range<u64>) -> bool {
-        let (store, file) = (self.filler.store.clone(), self.file_fill().file.clone());
+        let store = self.filler.store.clone();
+        let file = self.file_fill().file.clone();
         let pages = pages_of(range.clone(), file.size());
         let verified = self
             .filler

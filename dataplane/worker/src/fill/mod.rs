@@ -270,7 +270,8 @@ impl Filler {
                 Some(later) => (later, Reach::Store),
                 None => (file_ref.clone(), reach),
             };
-            let (range, urgency) = (fill.bytes.clone(), fill.urgency.clone());
+            let range = fill.bytes.clone();
+            let urgency = fill.urgency.clone();
             let fetch = self.sources.fetch(source.clone(), range, reach, urgency);
             let mut fetch = fetch.counted(is_use);
             let written = match self.begin(&mut fetch, file_fill, fill).await {
@@ -381,10 +382,12 @@ impl Filler {
         file_fill: &FileFill,
         fill: &PageFill,
     ) -> std::result::Result<PageWriter, forebay_cache::Error> {
-        let (deadline, mount) = (Instant::now() + ROOM_WAIT, file_fill.file.mount());
+        let deadline = Instant::now() + ROOM_WAIT;
+        let mount = file_fill.file.mount();
         loop {
             let room = self.room.notified();
-            let (store, file) = (self.store.clone(), file_fill.file.clone());
+            let store = self.store.clone();
+            let file = file_fill.file.clone();
             let bytes = fill.bytes.clone();
             let error = match self.disk.run(move || store.writer(&file, bytes)).await {
                 Err(error @ forebay_cache::Error::NoSpace(_)) => error,

@@ -315,10 +315,8 @@ impl Collector for Tiers {
             }
         }
         let memory = ConstGauge::<i64>::new(self.0.memory() as i64);
-        let (name, help) = (
-            "file_memory",
-            "Memory that the cached files take of the budget",
-        );
+        let name = "file_memory";
+        let help = "Memory that the cached files take of the budget";
         memory.encode(encoder.encode_descriptor(
             name,
             help,

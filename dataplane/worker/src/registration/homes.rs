@@ -60,7 +60,8 @@ impl Candidates {
             let rivals = candidates.rivals.iter();
             rivals.map(|rival| (rival.id, rival.capacity)).collect()
         };
-        let (old, new) = (capacities(before), capacities(&now));
+        let old = capacities(before);
+        let new = capacities(&now);
         let less =
             |a: Option<&u64>, b: Option<&u64>| a.copied().unwrap_or(0) < b.copied().unwrap_or(0);
         let stronger = now.rivals.iter().filter(|rival| {

@@ -202,7 +202,8 @@ impl<N: Registrant> Registration<N> {
     /// Registers the worker; returns what was reported.
     async fn register(&self) -> anyhow::Result<Report> {
         self.worker.doubt_ids();
-        let (worker, reported) = (self.worker.worker(), Report::of(&self.worker));
+        let worker = self.worker.worker();
+        let reported = Report::of(&self.worker);
         let request = RegisterRequest {
             worker: Some(worker.clone()),
             cluster: self.worker.cluster().unwrap_or_default(),
@@ -217,7 +218,8 @@ impl<N: Registrant> Registration<N> {
                 .into_owned(),
         };
         let register = || {
-            let (mut registry, request) = (self.master.registry(), request.clone());
+            let mut registry = self.master.registry();
+            let request = request.clone();
             async move { registry.register(request).await }
         };
         let answer = self
@@ -285,7 +287,8 @@ impl<N: Registrant> Registration<N> {
             ..now.changes_since(before)
         };
         let beat = || {
-            let (mut registry, request) = (self.master.registry(), request.clone());
+            let mut registry = self.master.registry();
+            let request = request.clone();
             async move {
                 registry
                     .heartbeat(request)

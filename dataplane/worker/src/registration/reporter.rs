@@ -41,7 +41,8 @@ pub(crate) fn report_stale(
 ) -> BoxFuture<'static, Option<FileRef>> {
     async move {
         let report = master.retrying("report stale", || {
-            let (mut metadata, file) = (master.metadata(), (*file).clone());
+            let mut metadata = master.metadata();
+            let file = (*file).clone();
             async move {
                 metadata
                     .report_stale(with_generation(forebay_proto::v1::FileRef::from(file), generation))
@@ -158,7 +159,8 @@ impl Registrant for Reporter {
             counters.at_cache_limit = status.is_full;
             counters.at_pin_limit = status.has_refused_pin;
         }
-        let (activity, view) = (&self.engine.sources.activity, self.engine.sources.view());
+        let activity = &self.engine.sources.activity;
+        let view = self.engine.sources.view();
         activity.forget_idle_files();
         activity.set_capacity(self.worker().capacity);
         let exists = |mount| view.mounts.contains_key(&mount);
@@ -229,7 +231,8 @@ impl Registrant for Reporter {
         }
         let settings = self.rules.apply(&self.engine, &view, topology);
         let store = self.engine.store.clone();
-        let (tenants, quotas) = (tenants(topology, &settings), quotas(&settings));
+        let tenants = tenants(topology, &settings);
+        let quotas = quotas(&settings);
         self.engine
             .disk
             .blocking(move || store.set_tenants(tenants, quotas))

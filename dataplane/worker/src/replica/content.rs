@@ -49,7 +49,9 @@ pub(crate) fn apply(content: &File, patches: &[Patch], size: u64) -> io::Result<
 /// Shares the blocks where the file system can.
 fn copy(from: &File, to: &File, mut range: Range<u64>) -> io::Result<()> {
     while !range.is_empty() {
-        let (mut source, mut target, length) = (range.start, range.start, range.end - range.start);
+        let mut source = range.start;
+        let mut target = range.start;
+        let length = range.end - range.start;
         range.start += if let Ok(copied @ 1..) = copy_file_range(
             from,
             Some(&mut source),

@@ -71,10 +71,8 @@ impl Replicas {
 
     /// The record as this worker keeps it, and its mount.
     pub(crate) async fn admit(&self, row: PendingFile) -> Result<(PendingFile, MountId)> {
-        let (record, sources) = (
-            row.file.clone().and_then(DraftRecord::read),
-            &self.drafts.sources,
-        );
+        let record = row.file.clone().and_then(DraftRecord::read);
+        let sources = &self.drafts.sources;
         let mount = self.drafts.present(
             record
                 .ok_or_else(|| refused("its record is invalid"))?
@@ -162,7 +160,8 @@ impl Replicas {
             .digest
             .filter(|it| it.size <= self.drafts.store.dirty.largest_tier() / 2)
             .ok_or_else(|| refused("it is too large"))?;
-        let (size, disk) = (digest.size, &self.drafts.disk);
+        let size = digest.size;
+        let disk = &self.drafts.disk;
         let change = Some(Change {
             staged,
             patches: delta.patches,
@@ -185,7 +184,8 @@ impl Replicas {
 
         let sums =
             if let Some(base) = base.take_if(|base| !before.is_empty() && change.fits_into(base)) {
-                let (content, sealed) = (base.content.clone(), base.size);
+                let content = base.content.clone();
+                let sealed = base.size;
                 row.patches.clone_from(&change.patches);
                 let recorded = async {
                     let sums = verified(disk.blocking(move || change.prepare_in(base)).await)?;
@@ -287,7 +287,8 @@ impl Replicas {
                 continue;
             };
             if is_stored && entry.size > Changes::SMALL_FILE {
-                let (drafts, content) = (self.drafts.clone(), content.clone());
+                let drafts = self.drafts.clone();
+                let content = content.clone();
                 self.drafts
                     .disk
                     .blocking(move || {

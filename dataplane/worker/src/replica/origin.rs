@@ -108,7 +108,8 @@ impl Holders {
     }
 
     pub(crate) async fn links(&self, holders: &[u64], mount: MountId) -> Result<Links> {
-        let (sources, mut all) = (self.drafts.sources.clone(), Vec::new());
+        let sources = self.drafts.sources.clone();
+        let mut all = Vec::new();
         for holder in holders {
             let link = timeout(patience(0), self.link(*holder))
                 .await
@@ -123,10 +124,8 @@ impl Holders {
     }
 
     async fn link(&self, holder: u64) -> Result<Arc<Link>> {
-        let (address, slot) = (
-            self.address(holder)?,
-            self.links.lock().entry(holder).or_default().clone(),
-        );
+        let address = self.address(holder)?;
+        let slot = self.links.lock().entry(holder).or_default().clone();
         let mut link = slot.lock().await;
         if let Some(open) = link.as_ref().filter(|link| link.leads_to(&address)) {
             return Ok(open.clone());

@@ -113,8 +113,9 @@ impl Service {
             .get(&stream)
             .and_then(Weak::upgrade)
             .ok_or_else(|| refused("its stream has ended"))?;
-        let (mut body, mut pieces, mut end) =
-            (request.into_inner(), Vec::new(), offset % PAGE_SIZE);
+        let mut body = request.into_inner();
+        let mut pieces = Vec::new();
+        let mut end = offset % PAGE_SIZE;
         while let Some(piece) = timeout(patience(PAGE_SIZE), body.try_next())
             .await
             .map_err(refused)?
@@ -222,14 +223,12 @@ impl Replication for Service {
             .confirm(hello.origin, hello.stream)
             .await
             .map_err(to_status)?;
-        let (mirror, shutdown) = (
-            Arc::new(Mirror {
-                replicas: self.replicas.clone(),
-                origin: hello.origin,
-                stages: Stages::default(),
-            }),
-            self.shutdown.clone(),
-        );
+        let mirror = Arc::new(Mirror {
+            replicas: self.replicas.clone(),
+            origin: hello.origin,
+            stages: Stages::default(),
+        });
+        let shutdown = self.shutdown.clone();
         self.streams
             .lock()
             .insert(hello.stream, Arc::downgrade(&mirror));

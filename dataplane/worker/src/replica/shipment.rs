@@ -175,10 +175,8 @@ impl Shipment {
                     .room
                     .acquire_many((window.end - window.start) as u32)
                     .await;
-                let (bytes, mut patches) = (
-                    holders.drafts.part(content, window.clone()).await?,
-                    Vec::new(),
-                );
+                let bytes = holders.drafts.part(content, window.clone()).await?;
+                let mut patches = Vec::new();
                 let sum = Sum::of(&[&bytes]);
                 for range in wanted.within(window.clone()).collect::<Vec<_>>() {
                     let data = bytes.slice(
@@ -197,13 +195,11 @@ impl Shipment {
             }
             .boxed()
         };
-        let (mut pages, mut all) = (
-            stream::iter(pages)
-                .map(read)
-                .buffer_unordered(PAGES)
-                .boxed(),
-            Vec::new(),
-        );
+        let mut pages = stream::iter(pages)
+            .map(read)
+            .buffer_unordered(PAGES)
+            .boxed();
+        let mut all = Vec::new();
         while let Some((page, sum, patches)) = pages.try_next().await? {
             self.sums.0.insert(page, sum);
             all.extend(patches);

@@ -330,7 +330,8 @@ impl Sources {
     }
 
     fn is_avoided(&self, worker: WorkerId, mount: MountId) -> bool {
-        let (mut avoid, now) = (self.avoid.lock(), Instant::now());
+        let mut avoid = self.avoid.lock();
+        let now = Instant::now();
         avoid.retain(|_, until| *until > now);
         avoid.contains_key(&(worker, mount))
     }
@@ -338,7 +339,9 @@ impl Sources {
     /// The workers for the replicas of a dirty file: the successors of this one on the ring of ids, so that one holder
     /// has all its files and can store them in order. With separate zones, those of other zones come first. `None`: there are fewer than `count`.
     pub(crate) fn holders(&self, mount: MountId, count: usize) -> Option<Vec<u64>> {
-        let (view, avoid, now) = (self.view(), self.avoid.lock(), Instant::now());
+        let view = self.view();
+        let avoid = self.avoid.lock();
+        let now = Instant::now();
         let is_usable = |id: &WorkerId| {
             *id != self.own && avoid.get(&(*id, mount)).is_none_or(|until| *until <= now)
         };

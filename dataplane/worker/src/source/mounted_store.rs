@@ -104,7 +104,8 @@ pub(crate) fn opener(
 ) -> OpenStore {
     let under_stores = Arc::new(under_stores);
     Arc::new(move |id, spec| {
-        let (master, under_stores) = (master.clone(), under_stores.clone());
+        let master = master.clone();
+        let under_stores = under_stores.clone();
         let activity = activity.clone();
         async move {
             let path = spec.path.clone();

@@ -113,7 +113,8 @@ impl LargePart for Arriving<'_> {
     fn pieces(&self) -> BoxStream<'_, forebay_ufs::Result<Bytes>> {
         stream::iter((0..self.size).step_by(PAGE_SIZE as usize))
             .then(move |start| async move {
-                let (end, mut progress) = (self.size.min(start + PAGE_SIZE), self.progress.clone());
+                let end = self.size.min(start + PAGE_SIZE);
+                let mut progress = self.progress.clone();
                 if !matches!(
                     timeout(STALL, progress.wait_for(|released| *released >= end)).await,
                     Ok(Ok(_))

@@ -180,7 +180,8 @@ impl Uploads {
         let mut attempts = 0;
         loop {
             attempts += 1;
-            let (store, spec) = (self.sources.open(&mut mounted).await?, mounted.spec());
+            let store = self.sources.open(&mut mounted).await?;
+            let spec = mounted.spec();
             let stored = self
                 .store_content(spec, &*store, content, to.clone())
                 .await?;
@@ -353,7 +354,8 @@ impl Uploads {
             let stored = writer.put(object).await;
             return Ok(stored.map_err(|error| from_ufs(&error))?.content);
         }
-        let (mut attempts, mut edits) = (0, to.edits.as_ref());
+        let mut attempts = 0;
+        let mut edits = to.edits.as_ref();
         loop {
             attempts += 1;
             let started = self.start_upload(writer, to.mount, &to.key).await?;

@@ -27,7 +27,8 @@ impl Moves {
             return Ok(None);
         };
         let ask = || {
-            let (mut client, key) = (master.write_back(), Bytes::copy_from_slice(key));
+            let mut client = master.write_back();
+            let key = Bytes::copy_from_slice(key);
             async move {
                 client
                     .moved(MovedRequest {

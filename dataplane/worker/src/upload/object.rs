@@ -19,7 +19,8 @@ impl Uploads {
         if let Some(stored) = self.early.finish(&content, &to).await {
             return Ok(stored);
         }
-        let (store, size) = (self.writable_store(&to).await?, size(&content)?);
+        let store = self.writable_store(&to).await?;
+        let size = size(&content)?;
         let _room = self.upload_room(size.min(MEMORY)).await;
         let large;
         let content = if size <= MEMORY {

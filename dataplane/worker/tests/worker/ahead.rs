@@ -48,7 +48,8 @@ async fn a_reader_shares_a_running_request_and_overtakes_waiting_ones() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stalled_mount_does_not_hold_up_the_files_of_another() {
-    let (stalled, other) = (MemStore::new(), MemStore::new());
+    let stalled = MemStore::new();
+    let other = MemStore::new();
     let rig = Rig::new(Arc::new(stalled.clone()), 100 * MIB);
     let mount = MountId(2);
     rig.mount(mount, Arc::new(other.clone()));

@@ -270,7 +270,8 @@ async fn the_under_store_sees_each_page_once_per_cluster() {
         files.push((cluster.put(&format!("f{n}"), 10 + n, &data).await, data));
     }
     for (file, data) in &files {
-        let (on_a, on_b) = (a.local(), b.local());
+        let on_a = a.local();
+        let on_b = b.local();
         let both = tokio::join!(read_all(&on_a, file), read_all(&on_b, file));
         assert!(both.0 == *data && both.1 == *data);
     }
@@ -294,7 +295,8 @@ async fn other_nodes_read_load_pin_and_free_over_grpc_and_registration_is_repeat
     let file = cluster.put("large", 10, &data).await;
     let mut client = WorkerPool::new(&Dialer::new()).get(worker.address());
 
-    let (offset, length) = (MIB - 100, 2 * MIB + 5);
+    let offset = MIB - 100;
+    let length = 2 * MIB + 5;
     let request = v1::ReadRequest {
         file: Some(file.clone().into()),
         offset,

@@ -50,7 +50,8 @@ async fn a_file_that_does_not_fit_is_served_without_the_cache_and_counted() {
 
 #[tokio::test]
 async fn a_store_whose_credentials_have_just_changed_is_opened_with_the_new_ones() {
-    let (store, data) = (MemStore::new(), content(1, 100));
+    let store = MemStore::new();
+    let data = content(1, 100);
     let file = put(&store, "a", data.clone()).await;
     let rig = Rig::new(Arc::new(store.clone()), MIB);
     rig.mount_opening(MOUNT, Err(Error::new(Code::Stale, "changed")));
@@ -72,10 +73,8 @@ async fn a_store_whose_credentials_have_just_changed_is_opened_with_the_new_ones
 async fn a_tier_that_vanishes_costs_time_and_no_error() {
     let store = MemStore::new();
     let data = content(2, 8 * MIB);
-    let (first, second) = (
-        put(&store, "a", data.clone()).await,
-        put(&store, "b", data.clone()).await,
-    );
+    let first = put(&store, "a", data.clone()).await;
+    let second = put(&store, "b", data.clone()).await;
     let rig = Rig::new(Arc::new(store.clone()), 100 * MIB);
     let open = rig.local.open(&first).await.unwrap();
     assert_eq!(rig.read(&first, &open, 0..1000).await, data.slice(..1000));
@@ -123,7 +122,8 @@ async fn a_store_that_fails_is_an_error_once_and_not_for_ever() {
 
 #[tokio::test]
 async fn a_store_that_hangs_holds_up_no_other_mount() {
-    let (sick, well) = (MemStore::new(), MemStore::new());
+    let sick = MemStore::new();
+    let well = MemStore::new();
     let rig = Rig::new(Arc::new(sick.clone()), 400 * MIB);
     let other = MountId(2);
     rig.mount(other, Arc::new(well.clone()));

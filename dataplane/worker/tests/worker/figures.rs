@@ -95,7 +95,8 @@ async fn opens() {
     drop(filled);
     for (what, held) in [("descriptor held", true), ("descriptor not held", false)] {
         let keep = held.then(|| rig.local.open(&file).now_or_never().unwrap().unwrap());
-        let (rounds, begun) = (100_000, Instant::now());
+        let rounds = 100_000;
+        let begun = Instant::now();
         for _ in 0..rounds {
             let open = rig.local.open(&file).now_or_never().unwrap().unwrap();
             rig.local.release(open.lease);
@@ -107,7 +108,8 @@ async fn opens() {
         drop(keep);
     }
     let open = rig.local.open(&file).await.unwrap();
-    let (rounds, begun) = (1_000_000, Instant::now());
+    let rounds = 1_000_000;
+    let begun = Instant::now();
     for _ in 0..rounds {
         rig.local
             .ensure(open.lease, 0..4096)

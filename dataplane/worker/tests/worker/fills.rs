@@ -35,7 +35,9 @@ async fn a_page_is_fetched_once_however_many_readers_want_it() {
     let rig = Arc::new(Rig::new(Arc::new(store.clone()), 100 * MIB));
     store.stall(Operation::Read);
     let readers = (0..40u64).map(|n| {
-        let (rig, file, data) = (rig.clone(), file.clone(), data.clone());
+        let rig = rig.clone();
+        let file = file.clone();
+        let data = data.clone();
         tokio::spawn(async move {
             let open = rig.local.open(&file).await.unwrap();
             let size = file.size();
@@ -156,7 +158,8 @@ async fn another_content_midway_is_stale_for_all_who_wait_and_the_master_knows_f
     store.stall(Operation::Read);
     store.change_during_body(2 * MIB + 100_000, content(7, 4 * MIB));
     let wait = |range: std::ops::Range<u64>| {
-        let (local, stale) = (rig.local.clone(), rig.stale.clone());
+        let local = rig.local.clone();
+        let stale = rig.stale.clone();
         tokio::spawn(async move {
             let ensured = local.ensure(open.lease, range).await;
             if let Err(error) = &ensured {

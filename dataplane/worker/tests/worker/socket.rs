@@ -186,7 +186,8 @@ async fn a_worker_declines_the_rest_of_a_file_that_it_does_not_stream() {
     let (client, _token) = connect(&path).await;
     let content = Arc::new(client.create_draft(MOUNT).await.unwrap());
     let announce = async |range| {
-        let (mount, key) = (MOUNT, "a".into());
+        let mount = MOUNT;
+        let key = "a".into();
         let event = StreamEvent::Written { mount, key, range };
         client.stream(content.clone(), event).await.unwrap()
     };

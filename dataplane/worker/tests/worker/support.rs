@@ -56,7 +56,8 @@ impl Rig {
 
     /// The same after a restart.
     pub(crate) async fn restarted(self, under: Arc<dyn UnderStore>, quota: u64) -> Rig {
-        let (dir, index) = (self.dir.clone(), self.index.clone());
+        let dir = self.dir.clone();
+        let index = self.index.clone();
         let old = Arc::downgrade(&self.store);
         self.shutdown.finish().await;
         drop(self);

@@ -41,7 +41,8 @@ async fn run(mut args: Args) -> anyhow::Result<()> {
     clean_up_on_signals()?;
     let scratch = Scratch::new("scale")?;
     let most = scratch.free()? / 4 * 3 / FILE_BYTES;
-    let (mut builder, mut directories) = (Builder::new(scratch.make("tables")?)?, Vec::new());
+    let mut builder = Builder::new(scratch.make("tables")?)?;
+    let mut directories = Vec::new();
     args.files.sort_unstable();
     for files in args.files {
         let tree = Tree::of((files.min(most) / MILLION).max(1) * MILLION);

@@ -27,7 +27,8 @@ pub(super) fn read(path: &Path) -> anyhow::Result<Workload> {
 fn parse(file: &[u8]) -> anyhow::Result<Workload> {
     let text = input::decode(file);
     let text = String::from_utf8_lossy(&text);
-    let (mut known, mut requests) = (HashMap::new(), Vec::new());
+    let mut known = HashMap::new();
+    let mut requests = Vec::new();
     for (index, line) in text.lines().enumerate() {
         let mut fields = line.split([',', ' ', '\t']).filter(|it| !it.is_empty());
         let Some(key) = fields.next() else { continue };

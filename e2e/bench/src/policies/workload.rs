@@ -83,7 +83,8 @@ impl Generator {
 
 pub(super) fn generated() -> Vec<Workload> {
     let mut it = Generator(StdRng::seed_from_u64(1));
-    let (dataset, small) = (scan(1, 0..2000), scan(1, 0..800));
+    let dataset = scan(1, 0..2000);
+    let small = scan(1, 0..800);
     let mixed: Vec<_> = (0..2000).map(|n| request(1, n, SIZE << (n % 9))).collect();
     let next = |it: &mut Generator, mount| {
         [

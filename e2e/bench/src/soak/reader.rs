@@ -148,7 +148,8 @@ impl Reader {
 
     fn hold(&mut self, held: &mut Vec<Opened>) {
         if held.len() < HELD {
-            let (key, mapped) = (self.any_key(), self.rng.random());
+            let key = self.any_key();
+            let mapped = self.rng.random();
             // Whole in the cache, the kernel reads it without us from now on.
             if let Some(mut first) = self.open(&key, false)
                 && self.read_through(&mut first)

@@ -65,13 +65,15 @@ impl Resources {
         let mut wrong = Vec::new();
         for (name, end) in &self.processes {
             let start = start.processes.get(name).copied().unwrap_or_default();
-            let (before, now) = (start.descriptors, end.descriptors);
+            let before = start.descriptors;
+            let now = end.descriptors;
             if now > before + DESCRIPTORS * end.processes {
                 wrong.push(format!(
                     "{name} have {now} descriptors, {before} at the start"
                 ));
             }
-            let (before, now) = (start.memory >> 20, end.memory >> 20);
+            let before = start.memory >> 20;
+            let now = end.memory >> 20;
             if end.memory > start.memory + MEMORY * end.processes {
                 wrong.push(format!("{name} use {now} MiB, {before} MiB at the start"));
             }
@@ -82,7 +84,8 @@ impl Resources {
         ];
         for (name, before, now) in disks {
             if now > before + DISK {
-                let (before, now) = (before >> 20, now >> 20);
+                let before = before >> 20;
+                let now = now >> 20;
                 wrong.push(format!(
                     "disks of {name} hold {now} MiB, {before} MiB at the start"
                 ));

@@ -98,7 +98,8 @@ pub fn run(dir: &Path, plan: &Plan, say: &dyn Fn(&str)) -> anyhow::Result<Report
     let tally = scene.tally();
     for slow in tally.slow() {
         let took = length(&slow.window);
-        let (action, limit) = (slow.action.name(), seconds(tally.limit()));
+        let action = slow.action.name();
+        let limit = seconds(tally.limit());
         let what = format!(
             "{}: {action} took {}, more than {limit}",
             slow.volume,
@@ -201,7 +202,8 @@ impl Crowd {
     fn gather(scene: &Arc<Scene>, stage: &Stage, rng: &mut SmallRng) -> anyhow::Result<Crowd> {
         let mut threads = Vec::new();
         for dataset in Dataset::all() {
-            let (scene, writer) = (Arc::clone(scene), stage.store(dataset).writer(rng.random()));
+            let scene = Arc::clone(scene);
+            let writer = stage.store(dataset).writer(rng.random());
             let write = move || Ok(writer.run(&scene)?);
             threads.push(start(format!("writer of {dataset}"), write)?);
         }

@@ -63,10 +63,8 @@ impl Cluster<'_> {
                 .collect::<Vec<_>>()
                 .concat()
         };
-        let (claim, pod) = (
-            format!("pvc/data-{}-master-1", self.name),
-            format!("pod/{}-master-1", self.name),
-        );
+        let claim = format!("pvc/data-{}-master-1", self.name);
+        let pod = format!("pod/{}-master-1", self.name);
         let started = Instant::now();
         self.follow(
             "delete pvc/",
@@ -86,7 +84,8 @@ impl Cluster<'_> {
         self.says("Degraded", text)?;
         self.trial.ready("default", self.name)?;
         load.goes_on()?;
-        let (took, found) = (since.elapsed().as_secs(), load.shell(MODE)?);
+        let took = since.elapsed().as_secs();
+        let found = load.shell(MODE)?;
         ensure!(found == mode, "after '{text}', the mode is {found}");
         Ok(took)
     }
@@ -144,14 +143,12 @@ pub(super) fn of_one(trial: &Trial) -> anyhow::Result<String> {
     let Some(nodes) = &trial.throw_away else {
         return Ok("not tried: needs access to a node".to_owned());
     };
-    let (cluster, kubectl, home) = (
-        Cluster {
-            trial,
-            name: "lost",
-        },
-        &trial.kubectl,
-        trial.bucket_node()?,
-    );
+    let cluster = Cluster {
+        trial,
+        name: "lost",
+    };
+    let kubectl = &trial.kubectl;
+    let home = trial.bucket_node()?;
     let node = trial
         .nodes
         .iter()
@@ -213,13 +210,11 @@ pub(super) fn of_one(trial: &Trial) -> anyhow::Result<String> {
 
 /// Three masters with backups lose two volumes, and then all.
 pub(super) fn of_three(trial: &Trial) -> anyhow::Result<String> {
-    let (cluster, kubectl) = (
-        Cluster {
-            trial,
-            name: "backups",
-        },
-        &trial.kubectl,
-    );
+    let cluster = Cluster {
+        trial,
+        name: "backups",
+    };
+    let kubectl = &trial.kubectl;
     trial.cluster(cluster.name)?;
     kubectl.run(&["scale", "cachecluster/backups", "--replicas=3"])?;
     let load = Load::start(trial, cluster.name, &trial.nodes[0])?;

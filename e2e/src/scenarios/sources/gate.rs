@@ -41,7 +41,8 @@ pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
         "loaded at {loaded}, started at {started}"
     );
     await_status(trial, "warmup/gated", "run.bytes.done", &BYTES.to_string())?;
-    let (read, fetched) = (kubectl.run(&["logs", "job/gated"])?, trial.fetched(NAME)?);
+    let read = kubectl.run(&["logs", "job/gated"])?;
+    let fetched = trial.fetched(NAME)?;
     ensure!(
         read.trim() == BYTES.to_string() && fetched == BYTES,
         "read {read}, fetched {fetched}"

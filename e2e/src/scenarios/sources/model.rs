@@ -13,17 +13,13 @@ const REPOSITORY: &str = "sentence-transformers/all-MiniLM-L6-v2";
 const TOKEN: &str = "not-a-secret";
 
 pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
-    let (kubectl, cluster) = (
-        &trial.kubectl,
-        trial
-            .throw_away
-            .as_ref()
-            .context("pods must reach this machine")?,
-    );
-    let (model, host) = (
-        env::var("MODEL").context("run make scenarios VARIANT=hub")?,
-        cluster.setting("HOST_IP")?,
-    );
+    let kubectl = &trial.kubectl;
+    let cluster = trial
+        .throw_away
+        .as_ref()
+        .context("pods must reach this machine")?;
+    let model = env::var("MODEL").context("run make scenarios VARIANT=hub")?;
+    let host = cluster.setting("HOST_IP")?;
     // Clients tell a hub from its CDN by the host. The address goes with the bridge.
     let cdn = format!("{}2", host.trim_end_matches('1'));
     ensure!(
@@ -33,7 +29,8 @@ pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
             .success(),
         "cannot add the address {cdn}"
     );
-    let (hub, repository) = (Hub::start(&host, &cdn)?, format!("models/{REPOSITORY}"));
+    let hub = Hub::start(&host, &cdn)?;
+    let repository = format!("models/{REPOSITORY}");
     let commit = hub.push(&repository, model.as_ref())?;
     hub.set(&repository, "gated", TOKEN)?;
     let official = Command::new(cluster.setting("BIN")? + "/torch/bin/python")
@@ -50,7 +47,8 @@ pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
         official.success(),
         "the official client does not accept the hub"
     );
-    let (size, leaked) = (hub.count("bytes")?, hub.count("leaked")?);
+    let size = hub.count("bytes")?;
+    let leaked = hub.count("leaked")?;
 
     cluster.python("huggingface/transformers-pytorch-gpu:4.41.2")?;
     trial.cluster(NAME)?;
@@ -98,7 +96,8 @@ pub(crate) fn run(trial: &Trial) -> anyhow::Result<String> {
     );
 
     // With the files that the job has not opened.
-    let (read, sent) = (trial.read_all(NAME)?, hub.count("bytes")? - size);
+    let read = trial.read_all(NAME)?;
+    let sent = hub.count("bytes")? - size;
     ensure!(
         read == size && sent == size,
         "of {size} bytes, {read} were read and {sent} sent"

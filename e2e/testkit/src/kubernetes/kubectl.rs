@@ -88,10 +88,8 @@ impl Kubectl {
 
     /// Waits until a condition of an object, or of several, holds.
     pub fn wait(&self, what: &[&str], condition: &str, limit: Duration) -> anyhow::Result<()> {
-        let (condition, limit) = (
-            format!("--for={condition}"),
-            format!("--timeout={}s", limit.as_secs()),
-        );
+        let condition = format!("--for={condition}");
+        let limit = format!("--timeout={}s", limit.as_secs());
         let mut args = vec!["wait", &condition, &limit];
         args.extend(what);
         self.run(&args).map(drop)

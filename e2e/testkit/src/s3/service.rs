@@ -237,7 +237,8 @@ impl S3 for Service {
     ) -> S3Result<S3Response<HeadObjectOutput>> {
         let input = req.input;
         self.admit(Op::Head, &input.key).await?;
-        let (bucket, key) = (input.bucket, input.key);
+        let bucket = input.bucket;
+        let key = input.key;
         let meta = self.backend.head(&bucket, &key).map_err(refusal)?;
         check(&meta, input.if_match.as_ref(), input.if_none_match.as_ref())?;
         let metadata = self.uploads.metadata(&meta.etag);
@@ -391,10 +392,8 @@ impl S3 for Service {
     ) -> S3Result<S3Response<UploadPartOutput>> {
         let input = req.input;
         self.admit(Op::Put, &input.key).await?;
-        let (number, content) = (
-            input.part_number,
-            collect(input.body, input.content_md5).await?,
-        );
+        let number = input.part_number;
+        let content = collect(input.body, input.content_md5).await?;
         self.counters.received_part(content.len());
         if !self.uploads.add(&input.upload_id, number, content) {
             return Err(S3ErrorCode::NoSuchUpload.into());

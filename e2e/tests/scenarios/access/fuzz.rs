@@ -155,10 +155,8 @@ fn fuzz_tickets_and_registrations() {
         policy.limits.insert("*".into(), extreme);
         policy.nodes.entry("thief".into()).or_default().has_worker = true;
     });
-    let (operator, stolen) = (
-        scene.connect(Principal::Operator),
-        scene.connect(worker("thief")),
-    );
+    let operator = scene.connect(Principal::Operator);
+    let stolen = scene.connect(worker("thief"));
     let registration = v1::RegisterRequest {
         level: forebay_types::Level::HIGHEST.0,
         worker: Some(v1::Worker {
@@ -219,7 +217,8 @@ fn fuzz_packets_to_a_worker() {
     let (mut scene, thief, _) = Scene::with_two_volumes();
     scene.start_worker("thief");
     let file = scene.open(&thief, "/ml/data/own/file").unwrap();
-    let (mount, key) = (file.mount, file.key.clone());
+    let mount = file.mount;
+    let key = file.key.clone();
     let packet = |call| {
         v1::LocalRequest {
             id: 1,
@@ -259,10 +258,8 @@ fn fuzz_packets_to_a_worker() {
             files: vec![file],
         })),
     ];
-    let (path, content) = (
-        scene.world.dir.path().join("thief.sock"),
-        tempfile::tempfile().unwrap(),
-    );
+    let path = scene.world.dir.path().join("thief.sock");
+    let content = tempfile::tempfile().unwrap();
     let mut buffer = vec![0; seqpacket::MAX_PACKET];
     let mut connection = None;
     fuzz(&corpus, |bytes| {

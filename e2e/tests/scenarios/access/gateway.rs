@@ -45,7 +45,8 @@ impl Scene {
     /// Returns it with its address.
     fn start_gateway(&mut self, more: &str) -> (Running, String) {
         self.start_worker("n1");
-        let (dir, master) = (self.world.dir.path(), &self.cluster.master);
+        let dir = self.world.dir.path();
+        let master = &self.cluster.master;
         let tls = self.cluster.certificates(gateway("n1")).unwrap().unwrap();
         let config = format!(
             "listen = '127.0.0.1:0'\nmaster = '{master}'\nworker_socket = '{}/n1.sock'\ntls = {{dir = '{}'}}\n{more}",
@@ -111,7 +112,8 @@ fn no_key_reaches_the_claims_of_another_namespace() {
         id: id.to_owned(),
         secret: secret.to_owned(),
     };
-    let (a, b) = (client("a", "secret-1"), client("b", "secret-2"));
+    let a = client("a", "secret-1");
+    let b = client("b", "secret-2");
     assert_eq!(a.get("").outcome(), "503 ServiceUnavailable");
     scene.add_ticket(GATEWAYS, "/a/data", true);
     scene.add_ticket(GATEWAYS, "/b/data/sub", true);
@@ -252,7 +254,8 @@ fn clients_can_use_https() {
     let (_running, address) = scene.start_gateway(&format!("https = '{}'", https.display()));
     scene.add_ticket(GATEWAYS, "/a/data", false);
     scene.announce(vec![tenant("a", "s", &[["data", "", "/a/data"]])]);
-    let (id, secret) = ("a".to_owned(), "s".to_owned());
+    let id = "a".to_owned();
+    let secret = "s".to_owned();
     let client = Client {
         address,
         id,
@@ -286,10 +289,8 @@ fn the_host_of_a_file_is_a_node_with_pods_of_the_volume() {
     for node in ["n1", "n2", "n3"] {
         scene.start_worker(node);
     }
-    let (node, operator) = (
-        scene.grant("n1", "/a/data", false),
-        scene.connect(Principal::Operator),
-    );
+    let node = scene.grant("n1", "/a/data", false);
+    let operator = scene.connect(Principal::Operator);
     let host = |node: &str| v1::Host {
         node: node.to_owned(),
         addresses: vec![format!("address of {node}")],

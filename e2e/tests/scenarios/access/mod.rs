@@ -61,7 +61,8 @@ impl Scene {
 
     fn change_policy(&mut self, change: impl FnOnce(&mut v1::AccessPolicy)) {
         change(&mut self.policy);
-        let (operator, policy) = (self.connect(Principal::Operator), self.policy.clone());
+        let operator = self.connect(Principal::Operator);
+        let policy = self.policy.clone();
         self.call(async || operator.admin().set_access_policy(policy).await)
             .unwrap();
     }

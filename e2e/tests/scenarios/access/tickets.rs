@@ -487,10 +487,8 @@ fn an_isolated_mount_never_involves_the_workers_of_other_nodes() {
     assert_eq!(scene.read(node("thief"), &own, &file).map(drop), DENIED);
 
     let file = FileRef::try_from(scene.open(&user, "/ml/data/0").unwrap()).unwrap();
-    let (dialer, operator) = (
-        scene.cluster.dialer(node("user")).unwrap(),
-        scene.connect(Principal::Operator),
-    );
+    let dialer = scene.cluster.dialer(node("user")).unwrap();
+    let operator = scene.connect(Principal::Operator);
     scene.runtime.block_on(async {
         let reader = RemoteReader::new(
             &dialer,

@@ -12,7 +12,8 @@ use std::{collections::BTreeMap, path::Path};
 
 #[test]
 fn a_message_is_acknowledged_only_after_its_commit() {
-    let (world, queue) = (World::new(), SqsServer::start());
+    let world = World::new();
+    let queue = SqsServer::start();
     let cluster = cluster(&world, "cluster", &[&queue.option, "sync=never"]);
     let mounts = cluster.mount_points();
     assert!(mounts.iter().all(|mount| tree(mount).is_empty()));
@@ -30,7 +31,8 @@ fn a_message_is_acknowledged_only_after_its_commit() {
 
 #[test]
 fn a_queue_outside_the_networks_of_the_mount_is_not_read() {
-    let (world, queue) = (World::new(), SqsServer::start());
+    let world = World::new();
+    let queue = SqsServer::start();
     queue.send(put(&world, "new", 1));
     let local = world.local(
         "1GiB",
@@ -95,7 +97,8 @@ impl Churn {
 
 #[test]
 fn bad_events_and_a_killed_leader_corrupt_nothing() {
-    let (world, queue) = (World::new(), SqsServer::start());
+    let world = World::new();
+    let queue = SqsServer::start();
     let cluster = cluster(&world, "cluster", &[&queue.option, "sync=never"]);
     let mounts = cluster.mount_points();
     let seed = rand::random();
@@ -140,7 +143,8 @@ fn bad_events_and_a_killed_leader_corrupt_nothing() {
 #[test]
 fn a_dead_source_falls_back_to_listings_which_a_healthy_one_saves() {
     let [healthy, dead] = [(); 2].map(|()| {
-        let (world, queue) = (World::new(), SqsServer::start());
+        let world = World::new();
+        let queue = SqsServer::start();
         put(&world, "d/old", 1);
         let local = world.local("1GiB", &["-o", &queue.option, "-o", "strict=off"]);
         await_status(&local.mount_point, "state", "healthy", SOON);

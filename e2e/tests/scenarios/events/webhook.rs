@@ -25,10 +25,8 @@ struct Hooked {
 
 impl Hooked {
     fn start(world: &World) -> Hooked {
-        let (address, file) = (
-            port::reserve().unwrap().to_string(),
-            world.dir.path().join("token"),
-        );
+        let address = port::reserve().unwrap().to_string();
+        let file = world.dir.path().join("token");
         fs::write(&file, format!("{TOKEN}\n")).unwrap();
         let file = format!("--webhook-token-file={}", file.display());
         let local = world.local(
@@ -202,7 +200,8 @@ fn an_event_during_the_first_listing_is_not_lost() {
     let hook = Hooked::start(&world);
     let slow = Fault::new(Effect::Delay(Duration::from_secs(1)));
     let slow = world.server.inject(slow.on(Op::List).below("long/"));
-    let (long, mut names) = (world.at("long"), Vec::new());
+    let long = world.at("long");
+    let mut names = Vec::new();
     let reader = thread::spawn(|| fs::read_dir(long).unwrap().count());
     while !reader.is_finished() {
         if slow.wait_for_hits(slow.hits() + 1, Duration::from_millis(100)) {

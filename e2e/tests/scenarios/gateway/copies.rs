@@ -16,7 +16,8 @@ impl Gateway {
 
 #[test]
 fn a_bucket_copies_objects_and_parts_by_itself() {
-    let (gateway, content) = (Gateway::on_bucket(&[]), noise(1, 6 << 20));
+    let gateway = Gateway::on_bucket(&[]);
+    let content = noise(1, 6 << 20);
     gateway.store.put("box/a", &content);
     let reads = gateway
         .store

@@ -55,10 +55,8 @@ fn cached_objects_are_served_although_the_store_gives_no_headers() {
 fn an_edit_in_a_mount_drops_checksums_and_shows_the_time_of_its_upload() {
     for store in Store::both(OPTIONS) {
         let at = tempfile::tempdir().unwrap();
-        let (mut gateway, path) = (
-            Gateway::start(store, &[at.path().to_str().unwrap()]),
-            at.path().join("box/a"),
-        );
+        let mut gateway = Gateway::start(store, &[at.path().to_str().unwrap()]);
+        let path = at.path().join("box/a");
         let put = gateway
             .request("PUT", "box/a")
             .header("x-amz-meta-s3cmd-attrs", "md5:0")
@@ -68,10 +66,8 @@ fn an_edit_in_a_mount_drops_checksums_and_shows_the_time_of_its_upload() {
             gateway.get("box/a").header("x-amz-meta-s3cmd-attrs"),
             "md5:0"
         );
-        let (mut file, before) = (
-            File::options().append(true).open(&path).unwrap(),
-            jiff::Timestamp::now().as_second(),
-        );
+        let mut file = File::options().append(true).open(&path).unwrap();
+        let before = jiff::Timestamp::now().as_second();
         file.write_all(b"er").unwrap();
         file.set_modified(UNIX_EPOCH).unwrap();
         drop(file);

@@ -170,7 +170,8 @@ fn clients_that_make_no_progress_are_disconnected() {
     let mut reader = gateway.request("GET", "box/large").start();
     let head = reader.head().ok();
     let started = Instant::now();
-    let (mut slow_head, mut slow_body) = (gateway.connect(), hold(&gateway, 9));
+    let mut slow_head = gateway.connect();
+    let mut slow_body = hold(&gateway, 9);
     slow_head.write(b"GET / HTTP/1.1\r\n");
     assert_eq!(slow_head.head().status, 0);
     assert!((10..25).contains(&started.elapsed().as_secs()));
@@ -223,7 +224,8 @@ fn chunks_cannot_fill_the_memory() {
             .header("content-length", (1 << 30) + 99)
             .body(chunk.as_bytes())
             .start();
-        let (before, piece) = (gateway.process.memory().unwrap().0, vec![0; 1 << 20]);
+        let before = gateway.process.memory().unwrap().0;
+        let piece = vec![0; 1 << 20];
         let sent = (0..400).take_while(|_| connection.0.get_mut().write_all(&piece).is_ok());
         assert!(sent.count() > 32);
         assert_eq!(connection.response().outcome(), expected);

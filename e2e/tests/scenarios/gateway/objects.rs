@@ -13,14 +13,16 @@ use std::{fs, thread, time::Duration};
 fn what_was_written_is_read_from_the_cache_in_any_range() {
     for gateway in Gateway::both(&[]) {
         for size in [0, 5, 40_000, 21 << 20] {
-            let (path, content) = (format!("box/a b/ü+{size}"), noise(size, size));
+            let path = format!("box/a b/ü+{size}");
+            let content = noise(size, size);
             let put = gateway
                 .request("PUT", &path)
                 .header("content-type", "a/b")
                 .header("x-amz-meta-by", "me");
             let etag = put.body(&content).send().ok().header("etag").to_owned();
             assert!(gateway.store.get(&path).unwrap() == content);
-            let (before, mut connection) = (gateway.store_requests(), gateway.connect());
+            let before = gateway.store_requests();
+            let mut connection = gateway.connect();
             // One connection, so that files and bytes from memory follow each other.
             for (first, last) in [
                 (0, size),
@@ -323,7 +325,9 @@ fn a_store_that_ignores_conditions_gets_none() {
 #[test]
 fn parts_of_any_number_and_size_make_an_object() {
     for gateway in Gateway::both(&[]) {
-        let (large, small, path) = (noise(1, 17 << 20), noise(2, 100), "box/d/joined");
+        let large = noise(1, 17 << 20);
+        let small = noise(2, 100);
+        let path = "box/d/joined";
         let id = gateway.start_upload(path);
         let part = |number, body| {
             gateway
@@ -332,7 +336,8 @@ fn parts_of_any_number_and_size_make_an_object() {
                 .header("etag")
                 .to_owned()
         };
-        let (last, first) = (part(9, &small), part(2, &large));
+        let last = part(9, &small);
+        let first = part(2, &large);
         assert_eq!(
             gateway.put_part("box/other", (&id, 1), b"x").outcome(),
             "404 NoSuchUpload"

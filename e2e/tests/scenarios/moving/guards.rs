@@ -184,10 +184,8 @@ fn a_write_survives_the_slow_deletion_of_a_move_or_rename() {
             .server
             .inject(Fault::new(Effect::Hold).on(Op::Delete).below(name));
         thread::scope(|scope| {
-            let (mv, path) = (
-                cluster.command(&format!("mv /old/{name} {target}")),
-                cluster.at("old").join(name),
-            );
+            let mv = cluster.command(&format!("mv /old/{name} {target}"));
+            let path = cluster.at("old").join(name);
             scope.spawn(move || mv.output().unwrap());
             assert!(held.wait_for_hits(1, PATIENCE));
             scope.spawn(move || fs::write(path, name));
@@ -245,10 +243,8 @@ fn reports_rest_on_the_stores() {
 #[test]
 fn modes_stay_within_file_systems_and_are_reported_beyond() {
     let cluster = Cluster::start(1);
-    let (old, new) = (
-        cluster.mount_directory("old", "d/key", &[]),
-        cluster.mount_directory("new", "", &[]),
-    );
+    let old = cluster.mount_directory("old", "d/key", &[]);
+    let new = cluster.mount_directory("new", "", &[]);
     for (name, mode) in [("d", 0o700), ("d/key", 0o600)] {
         fs::set_permissions(old.join(name), Permissions::from_mode(mode)).unwrap();
     }

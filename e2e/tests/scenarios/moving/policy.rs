@@ -88,10 +88,8 @@ fn a_migration_keeps_inodes_cached_data_and_open_files() {
         cluster.old.put("empty/", "");
         cluster.mount("m", &[&cluster.old], &[write]).unwrap();
         cluster.shows("m/a/cached", "a/cached");
-        let (before, reader) = (
-            cluster.identity("m/a/cached"),
-            File::open(cluster.at("m/c/opened")).unwrap(),
-        );
+        let before = cluster.identity("m/a/cached");
+        let reader = File::open(cluster.at("m/c/opened")).unwrap();
 
         cluster.mount_both(&[write]);
         let mut writer = File::options()

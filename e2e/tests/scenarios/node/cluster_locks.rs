@@ -234,7 +234,8 @@ fn a_silent_node_loses_its_locks_and_cannot_write() {
     let volume = volume_at(&node, 1);
     let mut other = Program::start(&node.runtime.block_on(async {
         let socket = Address::Unix(node::configure(&dir).unwrap().socket);
-        let (at, volume) = (PathBuf::from(&volume.mount_point), Some(volume));
+        let at = PathBuf::from(&volume.mount_point);
+        let volume = Some(volume);
         let mut host = FuseHostClient::new(Dialer::new().channel(&socket));
         host.attach(AttachRequest { volume }).await.unwrap();
         at

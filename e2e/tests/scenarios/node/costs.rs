@@ -47,10 +47,8 @@ fn start_with_slow_journal() -> (Node, PathBuf) {
 
 fn costs(node: &Node, work: impl FnOnce()) -> Costs {
     let read = || {
-        let (master, mut all) = (
-            node.playground.role("master").next().unwrap(),
-            String::new(),
-        );
+        let master = node.playground.role("master").next().unwrap();
+        let mut all = String::new();
         let index = node
             .runtime
             .block_on(node.master.report())

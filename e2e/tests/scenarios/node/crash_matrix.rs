@@ -87,7 +87,9 @@ impl Cluster {
 
     /// Kills the victim during a call, recovers, and returns the entry for the ledger.
     fn crash(&mut self, moment: &Moment) -> Entry {
-        let (victim, mode, dir) = (self.victim, self.mode, moment.name);
+        let victim = self.victim;
+        let mode = self.mode;
+        let dir = moment.name;
         println!("victim {victim:?}, moment {dir}, mode {mode:?}");
         self.node.await_workers();
         let member = self.member();
@@ -170,7 +172,8 @@ impl Cluster {
     }
 
     fn kill(&mut self, program: &Program, member: &Member) {
-        let (host, keeper) = (self.node.process.pid(), self.node.keeper.pid());
+        let host = self.node.process.pid();
+        let keeper = self.node.keeper.pid();
         let pids = match self.victim {
             Victim::Program => vec![program.pid()],
             Victim::FuseHost => vec![host],
@@ -208,7 +211,8 @@ impl Cluster {
                 }
             }
             Victim::Store => {
-                let (address, world) = (self.store, &mut self.node.world);
+                let address = self.store;
+                let world = &mut self.node.world;
                 // A process that another test is starting may still have the old socket.
                 eventually("the store listens again", RECOVERY, || {
                     let credentials = Some(world.credentials.clone());
@@ -264,7 +268,8 @@ impl Cluster {
 
     fn compare(&self, entry: &Entry) -> Result<(), String> {
         // First, because a late upload could still change the bucket.
-        let (is_clean, label) = (self.node.is_clean(), &entry.label);
+        let is_clean = self.node.is_clean();
+        let label = &entry.label;
         let (place, stored) = match &self.other {
             Some(other) => {
                 let shown = mounted(&other.join(entry.dir));
@@ -317,7 +322,8 @@ fn mounted(dir: &Path) -> io::Result<Tree> {
 /// Runs all moments in all modes, and returns the number of SIGKILLs.
 fn crash_at_every_moment(victim: Victim) -> usize {
     let run = |mode: Mode| {
-        let (mut cluster, mut ledger) = (Cluster::start(victim, mode), Vec::new());
+        let mut cluster = Cluster::start(victim, mode);
+        let mut ledger = Vec::new();
         for moment in &MOMENTS {
             let entry = cluster.crash(moment);
             cluster.verify(&entry);

@@ -60,7 +60,8 @@ fn transactions_on_one_node_ask_the_masters_for_no_lock() {
     in_each_mode(|node, [mut one, other]| {
         connect(&mut one);
         one.run("sql('CREATE TABLE t (id)')");
-        let (before, started) = (node.calls("Lock"), Instant::now());
+        let before = node.calls("Lock");
+        let started = Instant::now();
         one.run("for id in range(20): sql('INSERT INTO t VALUES (1)')");
         let renewals = started.elapsed().as_secs() / 5 + 1;
         assert!(node.calls("Lock") - before <= renewals);

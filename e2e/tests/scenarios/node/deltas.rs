@@ -36,7 +36,8 @@ fn sent(node: &Node, program: &mut Program, line: &str) -> u64 {
 }
 
 fn assert_held(node: &Node, after: &str) {
-    let (dir, model) = (node.cache(1, "dirty"), model(node));
+    let dir = node.cache(1, "dirty");
+    let model = model(node);
     assert!(
         names(&dir)
             .iter()
@@ -48,7 +49,8 @@ fn assert_held(node: &Node, after: &str) {
 #[test]
 fn each_sync_sends_its_own_changes() {
     let (mut node, at) = start_with(&SOON);
-    let (refusal, mut program) = (node.refuse_uploads(""), writer(&node, &at));
+    let refusal = node.refuse_uploads("");
+    let mut program = writer(&node, &at);
     program.run("put(0, 40 * M)");
     assert!(sent(&node, &mut program, "both(os.fsync)") <= 18 * MIB);
     assert_eq!(node.gauge(0, "replicated_bytes_total"), 40 * MIB);
@@ -114,7 +116,8 @@ fn an_append_to_a_stored_file_sends_only_itself() {
 #[test]
 fn changes_survive_the_loss_of_what_each_process_knew_of_them() {
     let (mut node, at) = start();
-    let (mut program, mut workers) = (writer(&node, &at), Vec::new());
+    let mut program = writer(&node, &at);
+    let mut workers = Vec::new();
     for victim in [None, Some(0), Some(1)] {
         program.run("put(0, 3 * M); both(os.fsync); put(3 * M, 20 * M); put(M, 9)");
         match victim {
@@ -141,7 +144,8 @@ fn changes_survive_the_loss_of_what_each_process_knew_of_them() {
 #[test]
 fn a_restarted_holder_finishes_its_last_record() {
     let (mut node, at) = start_with(&SOON);
-    let (refusal, mut program) = (node.refuse_uploads(""), writer(&node, &at));
+    let refusal = node.refuse_uploads("");
+    let mut program = writer(&node, &at);
     program.run("put(0, M); both(os.fsync)");
     let before = model(&node);
     program.run("put(5, 100); both(os.fsync)");
@@ -183,12 +187,11 @@ fn the_store_gets_the_parts_that_have_changed() {
         );
     }
     // Copies whose sizes the store does not confirm are not used.
-    let (refusal, before) = (
-        node.world
-            .server
-            .inject(Fault::new(Effect::AccessDenied).on(Op::List).below("x/f")),
-        node.world.server.stats(),
-    );
+    let refusal = node
+        .world
+        .server
+        .inject(Fault::new(Effect::AccessDenied).on(Op::List).below("x/f"));
+    let before = node.world.server.stats();
     program.run("fds = reopen(); put(32 * M, 1); both(os.close)");
     node.await_clean();
     assert_eq!((node.world.server.stats() - before).part_bytes, 34 * MIB);

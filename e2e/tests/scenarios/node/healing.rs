@@ -55,7 +55,8 @@ impl Node {
             .address
             .clone()
             .unwrap();
-        let (_inside, mut result) = (self.runtime.enter(), Ok(()));
+        let _inside = self.runtime.enter();
+        let mut result = Ok(());
         eventually("the master answers", PATIENCE, || {
             let mut client = HealingClient::new(Dialer::new().channel(&address.parse().unwrap()));
             let request = HealRequest {
@@ -74,10 +75,8 @@ impl Node {
 
     /// Starts a master that was killed with a new disk, and with the file in which the operator names its cluster.
     fn start_empty(&self, master: usize, cluster: &str) -> Running {
-        let (dir, config) = (
-            self.world.dir.path(),
-            &self.playground.role("master").nth(master).unwrap().config,
-        );
+        let dir = self.world.dir.path();
+        let config = &self.playground.role("master").nth(master).unwrap().config;
         fs::remove_dir_all(dir.join(format!("pg/master-{master}"))).unwrap();
         fs::write(config.with_extension("cluster"), cluster).unwrap();
         let command = Forebay::new("master")
@@ -125,7 +124,8 @@ fn after_recover_programs_read_on_and_their_files_reach_the_store() {
     let mut cluster = Cluster::start();
     let at = writable_volume(&cluster.node, "back");
     assert_own_bytes(&at, "cats");
-    let (refusal, mut program) = (cluster.node.refuse_uploads("cats/"), Program::start(&at));
+    let refusal = cluster.node.refuse_uploads("cats/");
+    let mut program = Program::start(&at);
     fs::write(at.join("cats/closed"), "closed").unwrap();
     program.run("log = open('cats/open', 'wb', 0); log.write(b'before'); os.fsync(log)");
     cluster.recover(&cluster.node.report().cluster);
@@ -242,10 +242,8 @@ fn names_lead_to_their_dirty_files_after_a_loss() {
 #[test]
 fn a_backup_destroys_neither_other_files_nor_the_one_from_before_a_loss() {
     let mut cluster = Cluster::start();
-    let (dir, own) = (
-        cluster.path("backup"),
-        cluster.path("backup/files/20260101-1-thesis.txt"),
-    );
+    let dir = cluster.path("backup");
+    let own = cluster.path("backup/files/20260101-1-thesis.txt");
     fs::create_dir_all(own.with_file_name("photos")).unwrap();
     fs::write(&own, "mine").unwrap();
     cluster.node.mount_well("/ns/x", "x");
@@ -345,7 +343,8 @@ fn the_newest_whole_backup_is_restored_and_all_stay_until_they_are_released() {
         cluster.node.mount_well(&format!("/ns/{name}"), "x");
         cluster.node.store_backup(3)
     });
-    let (world, id) = (&cluster.node.world, cluster.node.report().cluster);
+    let world = &cluster.node.world;
+    let id = cluster.node.report().cluster;
     let text = |key| String::from_utf8(world.stored(key).unwrap()).unwrap();
     assert!(world.stored(&expired).is_none());
     world.put_bytes(&foreign, text(&foreign).replace(&id, "another").as_bytes());
@@ -356,11 +355,9 @@ fn the_newest_whole_backup_is_restored_and_all_stay_until_they_are_released() {
         .iter()
         .max_by_key(|file| file["size"].as_u64())
         .unwrap();
-    let (crc, size, name) = (
-        file["crc32c"].as_u64().unwrap(),
-        file["size"].as_u64().unwrap(),
-        file["name"].as_str().unwrap(),
-    );
+    let crc = file["crc32c"].as_u64().unwrap();
+    let size = file["size"].as_u64().unwrap();
+    let name = file["name"].as_str().unwrap();
     world.put(
         &damaged.replace("backup.json", &format!("files/{crc:08x}-{size}-{name}")),
         1,
@@ -394,7 +391,8 @@ fn healing_waits_while_the_backups_are_unreachable_missing_or_damaged() {
     cluster.node.mount_well("/ns/x", "x");
     let manifest = cluster.node.store_backup(1);
     cluster.lose_disk();
-    let (node, world) = (&cluster.node, &cluster.node.world);
+    let node = &cluster.node;
+    let world = &cluster.node.world;
     let heal = |prefix| node.heal(0, Some(&node.backups(prefix)));
     let fault = world
         .server
@@ -434,7 +432,8 @@ fn one_of_three_empty_masters_is_healed_when_all_answer() {
 #[test]
 fn a_survivor_goes_on_only_when_it_is_forced_and_the_others_are_empty() {
     let node = Node::in_cluster(3, 1);
-    let (at, id) = (writable_volume(&node, "through"), node.report().cluster);
+    let at = writable_volume(&node, "through");
+    let id = node.report().cluster;
     let masters: Vec<_> = node.playground.role("master").collect();
     let force = |n: usize| {
         let force = Forebay::new("quorum").unwrap().args([

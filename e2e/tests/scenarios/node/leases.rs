@@ -120,7 +120,8 @@ fn a_file_that_is_created_while_its_node_starts_a_rename_is_stored_once() {
     renamer.run("os.mkdir('tmp/sub'); file = open('tmp/early', 'wb', 0); file.write(b'early')");
     let mut creator = Program::start(Path::new(&format!("/proc/{}/cwd/tmp/sub", renamer.pid())));
     creator.run("pass");
-    let (upload, copies) = (hold("x/tmp/early"), hold("x/done/"));
+    let upload = hold("x/tmp/early");
+    let copies = hold("x/done/");
     renamer.send("os.rename('tmp', 'done'); file.close()");
     assert!(upload.wait_for_hits(1, PATIENCE));
     creator.run("file = open('late', 'wb', 0); file.write(b'late')");

@@ -24,7 +24,8 @@ const CATCH_UP: Duration = Duration::from_mins(2);
 /// Writes numbered files until the outage is over, and returns their names.
 fn write_for_a_while(store: &Store) -> Vec<String> {
     let seconds = env::var("OUTAGE_SECONDS").map_or(600, |text| text.parse().unwrap());
-    let (end, mut written) = (Instant::now() + Duration::from_secs(seconds), Vec::new());
+    let end = Instant::now() + Duration::from_secs(seconds);
+    let mut written = Vec::new();
     while Instant::now() < end {
         let name = format!("new-{}", written.len());
         if store.options == BACK {
@@ -47,7 +48,8 @@ fn outlast_the_store(options: [&'static str; 4], hangs: bool) {
     store.put("old", b"cached");
     let local = store.mount();
     assert_eq!(fs::read(store.world.at("old")).unwrap(), b"cached");
-    let (address, world) = (store.world.server.address(), &mut store.world);
+    let address = store.world.server.address();
+    let world = &mut store.world;
     let start = |address, world: &World| {
         S3Server::start_at(
             address,

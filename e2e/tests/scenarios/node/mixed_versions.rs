@@ -106,7 +106,8 @@ impl Cluster {
                 .spawn()
                 .unwrap()
         });
-        let (loads, replaced) = (loads.collect(), BTreeMap::new());
+        let loads = loads.collect();
+        let replaced = BTreeMap::new();
         Cluster {
             node,
             replaced,

@@ -108,10 +108,8 @@ fn only_the_store_says_that_a_directory_is_empty() {
 #[test]
 fn a_clone_from_another_store_passes_through_the_leader() {
     let node = Node::start();
-    let (source, bytes) = (
-        node.world.dir.path().join("source"),
-        crate::writing::noise(1, 33 << 20),
-    );
+    let source = node.world.dir.path().join("source");
+    let bytes = crate::writing::noise(1, 33 << 20);
     fs::create_dir(&source).unwrap();
     fs::write(source.join("large"), &bytes).unwrap();
     let uri = format!("file://{}", source.display());

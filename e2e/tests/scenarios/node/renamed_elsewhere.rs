@@ -76,7 +76,8 @@ pub(super) fn rename_after_overwrite(node: &Node, save: &str, renamer: usize, re
     let here = writable_volume(node, "through");
     let there = node.attach(&volume_at(node, 1)).unwrap();
     node.await_workers();
-    let (mut writer, mut other) = (Program::start(&here), Program::start(&there));
+    let mut writer = Program::start(&here);
+    let mut other = Program::start(&there);
     writer.run("os.mkdir('old'); log = open('old/log', 'ab', 0); log.write(b'1')");
     writer.run(save);
     other.run("os.getxattr('.', 'user.forebay.current'); write('old/log', b'X')");
@@ -200,7 +201,8 @@ fn a_hard_link_does_not_lead_to_the_conflict_copy_of_another_name() {
     let cluster = world.dir.path().join("pg");
     let _playground = scratch_playground(&cluster);
     let [here, there] = ["mount-0", "mount-1"].map(|name| cluster.join(name));
-    let (mut writer, mut other) = (Program::start(&here), Program::start(&there));
+    let mut writer = Program::start(&here);
+    let mut other = Program::start(&there);
     writer.run("write('old', b'0'); os.link('old', 'other')");
     writer.run("os.getxattr('.', 'user.forebay.current'); os.stat('other')");
     writer.run("log = open('old', 'ab', 0); log.write(b'1')");
@@ -220,7 +222,8 @@ fn a_scratch_writer_follows_its_file_after_an_attempt_to_exchange_it() {
     let cluster = world.dir.path().join("pg");
     let _playground = scratch_playground(&cluster);
     let [here, there] = ["mount-0", "mount-1"].map(|name| cluster.join(name));
-    let (mut writer, mut other) = (Program::start(&here), Program::start(&there));
+    let mut writer = Program::start(&here);
+    let mut other = Program::start(&there);
     writer.run("log = open('old', 'ab', 0); os.fsync(log.fileno()); log.write(b'1')");
     other.run("os.getxattr('.', 'user.forebay.current'); os.rename('old', 'new')");
     writer.run("os.getxattr('.', 'user.forebay.current'); import ctypes");

@@ -43,7 +43,8 @@ fn another_node_reads_a_file_from_its_holder_also_across_a_restart() {
     let node = Node::in_cluster(1, 2);
     let [here, there] = volumes(&node);
     node.await_workers();
-    let (mut writer, mut reader) = (Program::start(&here), Program::start(&there));
+    let mut writer = Program::start(&here);
+    let mut reader = Program::start(&there);
     writer.run("for name in 'abc': write(name, name.encode() * 3_000_000)");
     eventually("the other node sees the files", PATIENCE, || {
         names(&there).len() == 3
@@ -249,7 +250,8 @@ fn an_exclusive_create_excludes_other_nodes() {
     let node = Node::in_cluster(1, 2);
     let [here, there] = volumes(&node);
     node.await_workers();
-    let (mut first, mut second) = (Program::start(&here), Program::start(&there));
+    let mut first = Program::start(&here);
+    let mut second = Program::start(&there);
     second.run("assert not os.path.exists('closed')");
     first.run("open('closed', 'x').close()");
     second.send("open('closed', 'x')");
@@ -266,7 +268,8 @@ fn two_nodes_that_write_one_file_lose_neither_version() {
     let node = Node::in_cluster(1, 2);
     let [here, there] = volumes(&node);
     node.await_workers();
-    let (mut first, mut second) = (Program::start(&here), Program::start(&there));
+    let mut first = Program::start(&here);
+    let mut second = Program::start(&there);
     first.run("write('file', b'old')");
     eventually("the other node sees the file", PATIENCE, || {
         there.join("file").exists()

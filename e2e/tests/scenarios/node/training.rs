@@ -70,7 +70,8 @@ fn follow_a_log(mode: &str, may_both_write: bool) {
         .inject(Fault::new(Effect::Hold).on(Op::Put));
     trainer.run("import os; log, other = [open(name, 'wb', 0) for name in ('a.log', 'other')]; other.write(b'x'); log.write(b'1')");
     eventually("the open log shows", LONG, || there.join("a.log").exists());
-    let (mut log, mut seen) = (File::open(there.join("a.log")).unwrap(), String::new());
+    let mut log = File::open(there.join("a.log")).unwrap();
+    let mut seen = String::new();
     upload.lift();
     eventually("it is uploaded", LONG, || node.object("a.log").is_some());
     trainer.run(

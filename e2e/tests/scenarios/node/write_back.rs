@@ -188,7 +188,8 @@ fn programs_write_on_while_the_fuse_host_is_replaced() {
 #[test]
 fn another_worker_stores_the_files_of_a_lost_node() {
     let (mut node, at) = start();
-    let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
+    let mut program = Program::start(&at);
+    let refusal = node.refuse_uploads("");
     program.run(
         "write('tmp', b'weights' * 3_000_000); os.chmod('tmp', 0o600); os.rename('tmp', 'model')",
     );
@@ -340,7 +341,8 @@ fn another_node_sees_a_file_when_it_is_closed() {
 #[test]
 fn a_node_that_was_taken_for_lost_writes_on_without_a_conflict() {
     let (node, at) = start_with(&SOON);
-    let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
+    let mut program = Program::start(&at);
+    let refusal = node.refuse_uploads("");
     program.run("write('latest', b'1'); log = open('log', 'wb', 0); log.write(b'one'); os.fsync(log.fileno())");
     program.run("latest = open('latest', 'wb', 0); latest.write(b'2'); log.write(b', two')");
     node.signal_worker(0, Signal::STOP);
@@ -358,7 +360,8 @@ fn a_node_that_was_taken_for_lost_writes_on_without_a_conflict() {
 #[test]
 fn a_holder_that_its_origin_has_overtaken_keeps_no_conflict_copy() {
     let (node, at) = start_with(&SOON);
-    let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
+    let mut program = Program::start(&at);
+    let refusal = node.refuse_uploads("");
     program.run("latest = open('latest', 'wb', 0); latest.write(b'1'); os.fsync(latest)");
     node.signal_worker(0, Signal::STOP);
     let is_logged = |text| {
@@ -386,7 +389,8 @@ fn a_holder_that_its_origin_has_overtaken_keeps_no_conflict_copy() {
 #[test]
 fn an_open_that_the_next_fuse_host_repeats_truncates_the_file() {
     let (mut node, at) = start();
-    let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
+    let mut program = Program::start(&at);
+    let refusal = node.refuse_uploads("");
     program.run("import threading; write('file', b'the longer content')");
     node.signal_worker(0, Signal::STOP);
     program.run("writer = threading.Thread(None, write, args=('file', b'short')); writer.start()");
@@ -531,7 +535,8 @@ fn a_forced_unmount_sets_dirty_files_aside() {
 #[test]
 fn an_origin_that_a_power_cut_has_set_back_does_not_remove_a_later_replica() {
     let (mut node, at) = start();
-    let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
+    let mut program = Program::start(&at);
+    let refusal = node.refuse_uploads("");
     program.run("write('log', b'one')");
     let pending = node.cache(0, "dirty");
     let on_disk: Vec<_> = names(&pending)
@@ -552,7 +557,8 @@ fn an_origin_that_a_power_cut_has_set_back_does_not_remove_a_later_replica() {
 #[test]
 fn a_holder_that_has_missed_a_removal_by_a_restarted_origin_does_not_bring_the_file_back() {
     let (node, at) = start();
-    let (mut program, refusal) = (Program::start(&at), node.refuse_uploads(""));
+    let mut program = Program::start(&at);
+    let refusal = node.refuse_uploads("");
     program.run("write('file', b'one')");
     node.signal_worker(1, Signal::KILL);
     node.signal_worker(0, Signal::KILL);

@@ -147,7 +147,8 @@ fn whole_files_and_objects_go_through_or_store_nothing() {
 fn the_last_object_wins_and_a_file_replaces_only_what_it_has_seen() {
     let (node, desk) = start("through");
     node.runtime.block_on(async {
-        let (file, last) = (desk.file(b"file").await, desk.object(b"last", 4).await);
+        let file = desk.file(b"file").await;
+        let last = desk.object(b"last", 4).await;
         desk.object(b"first", 5).await.commit().await.unwrap();
         last.commit().await.unwrap();
         assert_eq!(file.commit().await.unwrap_err().code, Code::Stale);
@@ -197,7 +198,8 @@ fn a_late_close_does_not_save_what_the_next_writer_has_begun() {
             .enable_all()
             .build()
             .unwrap();
-        let (mut close, inside) = (pin!(first.close()), late.enter());
+        let mut close = pin!(first.close());
+        let inside = late.enter();
         assert!((&mut close).now_or_never().is_none());
         drop(inside);
         let second = node

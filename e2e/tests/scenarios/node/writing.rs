@@ -94,7 +94,8 @@ pub(super) fn write_while_replaced(mut node: Node, at: &Path) {
     node.keeper.signal(Signal::TERM);
     node.replace_both();
     fs::write(&stop, "").unwrap();
-    let (lines, changes) = (printed(appending), printed(changing));
+    let lines = printed(appending);
+    let changes = printed(changing);
     println!("{lines} lines, {changes} changes");
     assert!(lines > 1000 && changes > 10);
     // Nothing is taken for open any more, and no conflict was seen.
@@ -206,7 +207,8 @@ fn a_repeated_change_of_a_name_waits_for_its_first_attempt() {
 fn the_next_fuse_host_keeps_locks_and_finishes_an_exchange() {
     let mut node = Node::start();
     let at = writable_volume(&node, "through");
-    let (mut program, mut other) = (Program::start(&at), Program::start(&at));
+    let mut program = Program::start(&at);
+    let mut other = Program::start(&at);
     program.run("import ctypes, fcntl; write('a', b'a'); write('b', b'b'); write('lock', b'')");
     program.run("lock = open('lock'); fcntl.flock(lock, fcntl.LOCK_EX)");
     // The second of the three renames.

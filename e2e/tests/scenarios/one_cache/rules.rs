@@ -71,10 +71,8 @@ fn no_rule_and_no_drain_drops_a_dirty_file() {
 #[test]
 fn a_quota_evicts_low_priorities_first() {
     let world = World::new();
-    let (models, rest) = (
-        fill(&world, "models", 8, MIB),
-        fill(&world, "rest", 40, MIB),
-    );
+    let models = fill(&world, "models", 8, MIB);
+    let rest = fill(&world, "rest", 40, MIB);
     let options = ["cache_quota=16MiB", "cache_rules=models/**:priority=high"];
     let cluster = Cluster::start(world, 1, 256 * MIB, &options);
     cluster.read(&rest);

@@ -54,7 +54,8 @@ fn copies(cluster: &Cluster, (key, _): &Object) -> usize {
 fn only_a_file_that_proves_hot_is_copied() {
     for size in [110_000, 3 * MIB] {
         let (cluster, files) = full(size);
-        let (node, before) = (&cluster.cache.nodes[0], cluster.world.server.stats());
+        let node = &cluster.cache.nodes[0];
+        let before = cluster.world.server.stats();
         let used = node.metric("tier_used_bytes");
         for file in &files {
             read(&node.at(""), file);

@@ -150,7 +150,9 @@ fn record_cluster() {
         copies: 1,
         ..v1::WarmupSpec::default()
     };
-    let (name, run_name, spec) = ("nightly".to_owned(), "1".to_owned(), Some(spec));
+    let name = "nightly".to_owned();
+    let run_name = "1".to_owned();
+    let spec = Some(spec);
     let start = v1::StartWarmupRequest {
         wait_for: bytes::Bytes::new(),
         name,
@@ -159,7 +161,8 @@ fn record_cluster() {
     };
     with_master(&masters, async |master| {
         let ask = || {
-            let (mut admin, start) = (master.admin(), start.clone());
+            let mut admin = master.admin();
+            let start = start.clone();
             async move { admin.start_warmup(start).await }
         };
         master.retrying("warm-up", ask).await.unwrap();
@@ -259,7 +262,8 @@ fn masters_that_have_applied_different_parts_of_the_journal_agree() {
 
     let sealed = with_master(&masters, async |master| {
         let ask = || {
-            let (mut admin, mut registry) = (master.admin(), master.registry());
+            let mut admin = master.admin();
+            let mut registry = master.registry();
             async move {
                 let mounts = admin
                     .report(v1::ReportRequest {})
@@ -312,10 +316,8 @@ fn a_migration_that_has_ended_after_the_journal_goes_on_with_the_tables() {
     let world = revive("0.1", "cluster");
     for master in ["cluster/master-0", "cluster/master-1"] {
         // Without a quorum, it migrates and appends nothing.
-        let (dir, config) = (
-            world.dir.path().join(master),
-            world.dir.path().join("alone.toml"),
-        );
+        let dir = world.dir.path().join(master);
+        let config = world.dir.path().join("alone.toml");
         let id = if master.ends_with('0') { 1 } else { 2 };
         let text = format!(
             "data_dir = {:?}\nid = {id}\nlisten = \"127.0.0.1:0\"\n",

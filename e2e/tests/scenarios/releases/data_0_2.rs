@@ -209,10 +209,8 @@ fn what_a_mapping_has_synced_under_a_guard_is_uploaded() {
 /// A FUSE host that can write, beside the first worker.
 fn mount(world: &World, masters: &str) -> Local {
     let config = world.dir.path().join("fuse.toml");
-    let (at, socket) = (
-        world.mount_point(),
-        world.dir.path().join("cluster/w0.sock"),
-    );
+    let at = world.mount_point();
+    let socket = world.dir.path().join("cluster/w0.sock");
     let text = format!(
         "mount_point = {:?}\nmaster = {masters:?}\nworker_socket = {:?}\nwritable = true\n",
         at.display(),
@@ -309,10 +307,8 @@ fn a_replica_is_persisted_and_an_interrupted_snapshot_is_installed() {
         "cluster",
         &format!("{CLUSTER} --takeover-seconds 1"),
     );
-    let (masters, third) = (
-        masters(&playground),
-        playground.role("master").last().unwrap(),
-    );
+    let masters = masters(&playground);
+    let third = playground.role("master").last().unwrap();
     assert!(
         fs::read_to_string(&third.log)
             .unwrap()

@@ -209,7 +209,8 @@ fn fill(release: Release, world: &World, masters: &str, root: &Path, stall: &Sta
 
 pub(super) fn record_local(release: Release) {
     let world = world_with_objects();
-    let (root, stall) = (world.mount_point(), Stall::new(&world));
+    let root = world.mount_point();
+    let stall = Stall::new(&world);
     let local = start_local(&world);
     read_once(&world, &local_master(&world), &root);
     // A master saves the usage when it stops.
@@ -227,7 +228,8 @@ pub(super) fn record_cluster(release: Release) {
     let world = world_with_objects();
     let stall = Stall::new(&world);
     let playground = start_cluster(&world, "cluster", &CLUSTER);
-    let (masters, root) = (masters(&playground), playground.mount_points()[0]);
+    let masters = masters(&playground);
+    let root = playground.mount_points()[0];
     read_once(&world, &masters, root);
     // A leader saves the usage before it hands over.
     run(&masters, "quorum transfer 1");
@@ -385,7 +387,8 @@ pub(super) fn a_restored_backup_keeps_its_metadata_and_finishes_its_move(release
     program.run(OPEN_LOCKED);
     program.run("flock(fd, LOCK_EX | LOCK_NB)");
     program.end();
-    let (masters, root) = (masters(&playground), playground.mount_points()[0]);
+    let masters = masters(&playground);
+    let root = playground.mount_points()[0];
     recorded.assert_metadata(&masters, Level::FLOOR);
     // A restored move copies, but deletes only after a release.
     run(&masters, "fs move /moving");

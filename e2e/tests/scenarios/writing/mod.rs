@@ -154,7 +154,8 @@ fn a_comparison_during_the_rename_of_a_directory_does_not_reset_modes() {
     for key in ["old/private", "old/slow"] {
         store.put(key, b"x");
     }
-    let (_local, world) = (store.mount(), &store.world);
+    let _local = store.mount();
+    let world = &store.world;
     fs::set_permissions(world.at("old/private"), PermissionsExt::from_mode(0o600)).unwrap();
     let slow = world
         .server
@@ -187,7 +188,8 @@ fn names_and_directories_change_in_the_store_too() {
         assert_eq!(store.get("a/b/tmp"), None);
         assert_eq!(fs::read(at("a/final")).unwrap(), b"content");
         fs::write(at("a/other"), "other").unwrap();
-        let (dir, name) = (File::open(at("a")).unwrap(), "final");
+        let dir = File::open(at("a")).unwrap();
+        let name = "final";
         let taken = renameat_with(&dir, "other", &dir, name, RenameFlags::NOREPLACE);
         assert_eq!(taken, Err(rustix::io::Errno::EXIST));
         // The directory stays without its last file, also after it was compared.
@@ -407,7 +409,8 @@ fn a_truncation_by_path_is_stored_without_a_later_close() {
 #[test]
 fn a_late_close_does_not_store_what_another_writer_has_emptied() {
     let [store, _] = Store::both(THROUGH);
-    let (_local, path) = (store.mount(), store.world.at("file"));
+    let _local = store.mount();
+    let path = store.world.at("file");
     let mut first = File::create(&path).unwrap();
     first.write_all(b"first").unwrap();
     first.sync_all().unwrap();

@@ -26,7 +26,8 @@ fn files(root: &Path) -> Option<String> {
 #[ignore = "needs Hadoop and the jar"]
 fn changes_show_without_listings() {
     let hdfs = start(&[("dfs.permissions.enabled", "true")]);
-    let (dir, webhook) = (TempDir::new().unwrap(), port::reserve().unwrap());
+    let dir = TempDir::new().unwrap();
+    let webhook = port::reserve().unwrap();
     let content = dir.path().join("content");
     fs::write(&content, "ab").unwrap();
     let change = |line: &str| {
@@ -34,10 +35,8 @@ fn changes_show_without_listings() {
             .unwrap()
     };
     change("-mkdir -p /db/table/a");
-    let (uri, url) = (
-        format!("hdfs://{}/db/table", hdfs.address),
-        format!("http://{webhook}/"),
-    );
+    let uri = format!("hdfs://{}/db/table", hdfs.address);
+    let url = format!("http://{webhook}/");
     let serve = || {
         let command = Forebay::new("local")
             .unwrap()

@@ -165,7 +165,8 @@ fn store(hdfs: &Hdfs, path: &str, options: &[(&str, &str)]) -> Arc<dyn UnderStor
 
 async fn one_of_many_clients_creates_a_file(hdfs: &Hdfs) {
     let puts = (0..8).map(async |client| {
-        let (store, content) = (store(hdfs, "/race", &[]), client.to_string());
+        let store = store(hdfs, "/race", &[]);
+        let content = client.to_string();
         let put =
             store
                 .writer()
@@ -211,7 +212,8 @@ async fn parts_arrive_in_any_order(hdfs: &Hdfs) {
 
 async fn unfinished_uploads_are_hidden_and_deleted(hdfs: &Hdfs) {
     let client = |write| store(hdfs, "/unfinished", &[("write", write)]);
-    let (first, next) = (client("through"), client("through"));
+    let first = client("through");
+    let next = client("through");
     let writer = first.writer().unwrap();
     let mut uploads = Vec::new();
     for key in ["recorded", "abandoned", "directory/f", "slow"] {
@@ -279,7 +281,8 @@ async fn a_replaced_file_keeps_its_properties(hdfs: &Hdfs) {
         hdfs.dfs(line).unwrap();
     }
     let properties = || ["-getfacl /kept/f", "-stat %r,%o /kept/f"].map(|it| hdfs.dfs(it).unwrap());
-    let (before, store) = (properties(), store(hdfs, "/kept", &[]));
+    let before = properties();
+    let store = store(hdfs, "/kept", &[]);
     let version = Version(store.stat(b"f").await.unwrap().fingerprint);
     store
         .writer()
@@ -296,7 +299,8 @@ async fn a_lost_response_is_no_conflict(hdfs: &Hdfs) {
         &format!("hdfs://{}/lost", listener.local_addr().unwrap()),
         &[],
     );
-    let (namenode, lost) = (hdfs.address, Arc::new(AtomicUsize::new(0)));
+    let namenode = hdfs.address;
+    let lost = Arc::new(AtomicUsize::new(0));
     let count = lost.clone();
     let proxy = tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
@@ -329,7 +333,8 @@ async fn lose_renames(
     mut server: TcpStream,
     lost: Arc<AtomicUsize>,
 ) -> std::io::Result<()> {
-    let (mut request, mut response) = (vec![0; 1 << 16], vec![0; 1 << 16]);
+    let mut request = vec![0; 1 << 16];
+    let mut response = vec![0; 1 << 16];
     let mut has_renamed = false;
     loop {
         tokio::select! {

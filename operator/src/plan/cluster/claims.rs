@@ -28,7 +28,8 @@ pub(super) fn add(
         .get_or_insert_default()
         .supplemental_groups = (!groups.is_empty()).then(|| groups.into_iter().collect());
     for (number, claim) in claims.iter().enumerate() {
-        let (name, read_only) = (format!("claim-{number}"), (!claim.writable).then_some(true));
+        let name = format!("claim-{number}");
+        let read_only = (!claim.writable).then_some(true);
         pod.containers[0]
             .volume_mounts
             .get_or_insert_default()

@@ -268,7 +268,8 @@ mod tests {
             worker(&names, &serde_json::from_value(group).unwrap(), &SETUP)
         };
         let disk = |quota: &str| json!({"medium": "SSD", "quota": quota, "hostPath": "/disk"});
-        let (small, large) = (file(disk("1Gi")), file(disk("2Gi")));
+        let small = file(disk("1Gi"));
+        let large = file(disk("2Gi"));
         assert_ne!(small.text, large.text);
         assert_eq!(small.hash, large.hash);
         let mut mounted = disk("1Gi");

@@ -58,7 +58,8 @@ pub fn status(node: String, job: Result<Job, String>) -> DrainStatus {
         error,
         ..Job::default()
     });
-    let (state, progress) = (job.state(), job.progress.unwrap_or_default());
+    let state = job.state();
+    let progress = job.progress.unwrap_or_default();
     let failed = progress.failures.first().map(|first| {
         format!(
             "{} files were not copied: {}",

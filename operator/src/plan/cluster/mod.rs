@@ -125,10 +125,8 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         return plan_deletion(observed);
     }
     let wanted = cluster.spec.masters.replicas;
-    let (have, former) = (
-        master_volumes::masters(observed),
-        master_volumes::former(observed),
-    );
+    let have = master_volumes::masters(observed);
+    let former = master_volumes::former(observed);
     let membership = match (have, former.first()) {
         (Some(have), Some(claim)) if wanted > have => Membership {
             replicas: have,
@@ -141,10 +139,8 @@ pub fn plan(observed: &Observed<'_>) -> Plan {
         _ => membership::plan(wanted, have, observed.view.quorum.as_ref()),
     };
     let keys = keys::plan(cluster, &observed.gateway, false);
-    let (backup, recovery) = (
-        backup::plan(observed),
-        recovery::plan(observed, membership.replicas),
-    );
+    let backup = backup::plan(observed);
+    let recovery = recovery::plan(observed, membership.replicas);
     let task = recovery
         .start
         .or(backup.start.filter(|_| recovery.fault.is_none()));
@@ -257,7 +253,8 @@ fn plan_deletion(observed: &Observed<'_>) -> Plan {
 /// Worker groups whose tiers use directories that are not allowed. Their running pods are kept;
 /// nothing is created or changed.
 fn refused<'a>(observed: &Observed<'a>) -> impl Iterator<Item = (Names, &'a WorkerGroup)> {
-    let (cluster, allowed) = (observed.cluster, observed.host_paths);
+    let cluster = observed.cluster;
+    let allowed = observed.host_paths;
     let groups = cluster.spec.workers.iter();
     let groups = groups.filter(move |group| allowed.refused(group).is_some());
     groups.map(move |group| (Names::of(cluster), group))
@@ -268,7 +265,8 @@ fn objects(observed: &Observed<'_>, membership: &Membership, seal: &str) -> Vec<
     let image = cluster.spec.image.as_deref().unwrap_or(observed.image);
     let size = template_size(observed.masters);
     let size = size.unwrap_or_else(|| cluster.spec.masters.storage.size.to_string());
-    let (names, gateway) = (Names::of(cluster), cluster.spec.gateway.as_ref());
+    let names = Names::of(cluster);
+    let gateway = cluster.spec.gateway.as_ref();
     let network = network::policy(&names, observed.system, gateway.is_some());
     let setup = Setup {
         image,

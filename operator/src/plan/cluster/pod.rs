@@ -129,16 +129,15 @@ impl Daemon<'_> {
                 read_only: Some(true),
                 ..mount("kerberos", KERBEROS)
             });
-            let (secret, keys) = (&kerberos.secret_ref.name, ["keytab", "krb5.conf"]);
+            let secret = &kerberos.secret_ref.name;
+            let keys = ["keytab", "krb5.conf"];
             volumes.push(secret_files("kerberos", secret, keys));
             own_env.extend(kerberos_variables());
         }
         let settings = self.settings;
         let template = settings.template.clone().unwrap_or_default();
-        let (metadata, spec) = (
-            template.metadata.unwrap_or_default(),
-            template.spec.unwrap_or_default(),
-        );
+        let metadata = template.metadata.unwrap_or_default();
+        let spec = template.spec.unwrap_or_default();
         let given = settings.env.iter().map(|variable| EnvVar {
             name: variable.name.clone(),
             value: Some(variable.value.clone()),

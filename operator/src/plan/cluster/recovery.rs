@@ -67,10 +67,8 @@ fn command(observed: &Observed<'_>, master: u64, words: &str) -> String {
 
 /// Reason and message of a loss that no person has released.
 pub(super) fn loss(observed: &Observed<'_>) -> Option<(Reason, String)> {
-    let (loss, leader) = (
-        observed.view.loss.as_ref()?,
-        observed.view.quorum.as_ref()?.leader,
-    );
+    let loss = observed.view.loss.as_ref()?;
+    let leader = observed.view.quorum.as_ref()?.leader;
     let release = command(observed, leader, "release-lost");
     Some((
         Reason::MetadataLost,

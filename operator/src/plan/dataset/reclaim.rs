@@ -22,7 +22,8 @@ fn stores_at(dataset: &Dataset, directory: &str) -> String {
     let directory = format!("/{directory}");
     let mut stores = BTreeSet::new();
     for mount in &dataset.spec.mounts {
-        let (path, directory) = (mount.path.as_bytes(), directory.as_bytes());
+        let path = mount.path.as_bytes();
+        let directory = directory.as_bytes();
         if is_within(directory, path) || is_within(path, directory) {
             let options = mount.store_options();
             let options = STORE_OPTIONS.map(|name| options.get(name).map_or("", String::as_str));

@@ -111,10 +111,8 @@ pub(super) fn figures(dataset: &Dataset, table: &Table, usage: &Usage) -> Vec<Re
                 return before.or_else(|| still_served(dataset, mount, table).cloned());
             };
             let (commit, frozen) = before.map_or_default(|it| (it.commit, it.frozen));
-            let (commit, frozen) = (
-                commit.or_else(|| row.options.get(COMMIT).cloned()),
-                list.map(|it| list_status(it, frozen)),
-            );
+            let commit = commit.or_else(|| row.options.get(COMMIT).cloned());
+            let frozen = list.map(|it| list_status(it, frozen));
             (commit.is_some() || frozen.is_some()).then(|| RevisionStatus {
                 path: mount.path.clone(),
                 uri: mount.uri.clone(),

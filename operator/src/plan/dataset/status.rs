@@ -131,7 +131,8 @@ pub fn costly_sync(
     cluster: &CacheCluster,
     usage: &BTreeMap<String, MountUsage>,
 ) -> Option<String> {
-    let (root, prices) = (root(&Key::of(dataset)), prices(cluster));
+    let root = root(&Key::of(dataset));
+    let prices = prices(cluster);
     let dollars: f64 = dataset
         .spec
         .mounts

@@ -38,7 +38,8 @@ pub fn plan(
     }
     let mut buckets = Buckets::default();
     for (namespace, claims) in claims {
-        let (mut windows, mut all_aliases) = (Vec::new(), Vec::new());
+        let mut windows = Vec::new();
+        let mut all_aliases = Vec::new();
         for (name, ticket) in &claims {
             let Some(dataset) = dataset_of(&ticket.path).filter(&is_shared) else {
                 continue;

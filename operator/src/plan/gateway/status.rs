@@ -93,7 +93,8 @@ fn pods_fault(
         has_started.then(|| (Reason::GatewaysDown, remedy(observed, names)))
     };
     let (reason, why) = trouble(&pods).or_else(refused).or_else(down)?;
-    let (ready, replicas) = (status.ready, status.replicas);
+    let ready = status.ready;
+    let replicas = status.replicas;
     let message = format!("{ready} of {replicas} gateways are ready: {why}");
     Some((reason, message))
 }

@@ -65,7 +65,8 @@ fn a_removed_store_is_in_use_until_the_masters_report_otherwise() {
         });
         view
     };
-    let (mut called, done) = (view(Some("s3://old"), false), view(None, false));
+    let mut called = view(Some("s3://old"), false);
+    let done = view(None, false);
     let change = Change {
         at: Timestamp::default(),
         row: done.table.get(&path).cloned(),

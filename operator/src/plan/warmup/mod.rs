@@ -179,7 +179,8 @@ fn once(observed: &Observed<'_>) -> Option<Run> {
 /// With a schedule, the run that the status announces, even if late; of several missed runs only
 /// the latest.
 fn due_by(observed: &Observed<'_>, times: &Times) -> Due {
-    let (policy, now) = (observed.policy, observed.now);
+    let policy = observed.policy;
+    let now = observed.now;
     let promised = match &policy.status {
         Some(status) if status.observed_generation == policy.metadata.generation => {
             status.next_run_time.as_ref().map(|time| time.0)

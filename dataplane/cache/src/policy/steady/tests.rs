@@ -45,7 +45,8 @@ fn shuffled_epochs_over_twice_the_cache_hit_what_it_holds() {
         replay(&mut tier, &epoch(0..2000, 0));
         replay(&mut tier, &epochs(&(0..2000), 1..8))
     };
-    let (steady, s3fifo) = (ratio(PolicyKind::Steady), ratio(PolicyKind::S3Fifo));
+    let steady = ratio(PolicyKind::Steady);
+    let s3fifo = ratio(PolicyKind::S3Fifo);
     assert!(steady > 0.43 && s3fifo < 0.35, "{steady}, {s3fifo}");
 }
 

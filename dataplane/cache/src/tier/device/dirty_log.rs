@@ -61,16 +61,17 @@ fn encode(name: u64, record: &[u8]) -> Vec<u8> {
 
 /// Where the last record of each name is, and whether something was not an entry.
 fn scan(log: &File) -> io::Result<(HashMap<u64, Range<u64>>, bool)> {
-    let (mut reader, end) = (BufReader::new(log), log.metadata()?.len());
-    let (mut at, mut records, mut is_damaged) = (0, HashMap::new(), false);
+    let mut reader = BufReader::new(log);
+    let end = log.metadata()?.len();
+    let mut at = 0;
+    let mut records = HashMap::new();
+    let mut is_damaged = false;
     while at + HEADER as u64 <= end {
         let mut header = [[0; 4]; HEADER / 4];
         reader.read_exact(header.as_flattened_mut())?;
         let [_, _, low, high, length] = header.map(|word| u64::from(u32::from_le_bytes(word)));
-        let (name, place) = (
-            high << 32 | low,
-            at + HEADER as u64..at + HEADER as u64 + length,
-        );
+        let name = high << 32 | low;
+        let place = at + HEADER as u64..at + HEADER as u64 + length;
         let is_plausible = header[0] == MAGIC && length <= MAX_RECORD as u64 && place.end <= end;
         let mut record = vec![0; if is_plausible { length as usize } else { 0 }];
         reader.read_exact(&mut record)?;
@@ -211,7 +212,8 @@ impl DirtyLog {
             if is_durable && !was_synced {
                 sync(&self.dir.join(DIRTY))?;
             }
-            let (entry, mut state) = (encode(name, record), self.state.lock());
+            let entry = encode(name, record);
+            let mut state = self.state.lock();
             // It may have been removed meanwhile.
             let log = state
                 .file
@@ -285,7 +287,8 @@ impl DirtyLog {
             .truncate(true)
             .mode(0o600)
             .open(&path)?;
-        let (mut live, mut end) = (state.live.clone(), 0);
+        let mut live = state.live.clone();
+        let mut end = 0;
         if let Some(old) = &state.file {
             for logged in live.values_mut() {
                 let entry = read(old, &logged.entry)?;

@@ -19,8 +19,10 @@ const ACCESS: Access = Access {
 pub(super) fn command(choice: u8, meta: &Meta, scratch: Ino) -> Command {
     let found = meta.lookup(scratch, &name(PUBLISHED)).ok().flatten();
     let ino = found.map_or(scratch, |file| file.ino);
-    let (kind, value) = (choice % 8, u64::from(choice / 8));
-    let (one, other) = (name(SPARE + value % 2), name(SPARE + 1 - value % 2));
+    let kind = choice % 8;
+    let value = u64::from(choice / 8);
+    let one = name(SPARE + value % 2);
+    let other = name(SPARE + 1 - value % 2);
     match kind {
         0 => Command::Op(Op::SetXattr {
             ino,
@@ -67,13 +69,13 @@ pub(super) fn command(choice: u8, meta: &Meta, scratch: Ino) -> Command {
 
 /// A change of two files in the root, as clients of a mount with an under store make it, or a listing that started before.
 fn write_through(meta: &Meta, value: u64) -> Command {
-    let (kind, parent) = (value / 2 % 8, Ino::ROOT);
-    let (one, other) = (name(SPARE + 2 + value % 2), name(SPARE + 3 - value % 2));
+    let kind = value / 2 % 8;
+    let parent = Ino::ROOT;
+    let one = name(SPARE + 2 + value % 2);
+    let other = name(SPARE + 3 - value % 2);
     let found = meta.lookup(parent, &one).ok().flatten();
-    let (ino, index) = (
-        found.map_or(Ino(0), |file| file.ino),
-        meta.applied().saturating_sub(value),
-    );
+    let ino = found.map_or(Ino(0), |file| file.ino);
+    let index = meta.applied().saturating_sub(value);
     let content = Fingerprint {
         size: value,
         ..Fingerprint::default()
@@ -134,7 +136,8 @@ fn write_through(meta: &Meta, value: u64) -> Command {
 }
 
 fn unknown(id: u64) -> ScratchContent {
-    let (worker, mount) = (WorkerId(2), SCRATCH_MOUNT);
+    let worker = WorkerId(2);
+    let mount = SCRATCH_MOUNT;
     ScratchContent { worker, mount, id }
 }
 

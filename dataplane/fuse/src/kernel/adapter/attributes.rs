@@ -94,7 +94,9 @@ impl Adapter {
     pub(super) fn setattr(&self, request: Request, set: &SetAttrIn, reply: Reply) {
         let size = (set.valid & fattr::SIZE != 0).then_some(set.size);
         let clears = clears_set_ids(set);
-        let (fs, by_path, set) = (self.fs.clone(), set.valid & fattr::FH == 0, to_set(set));
+        let fs = self.fs.clone();
+        let by_path = set.valid & fattr::FH == 0;
+        let set = to_set(set);
         let user = size.and_then(|_| self.user(request));
         self.serve(Op::Other, request, async move {
             let changed = async {
@@ -119,7 +121,8 @@ impl Adapter {
     }
 
     pub(super) fn getxattr(&self, request: Request, name: Vec<u8>, size: u32, reply: Reply) {
-        let (fs, invalidations) = (self.fs.clone(), self.invalidations.clone());
+        let fs = self.fs.clone();
+        let invalidations = self.invalidations.clone();
         self.serve(Op::GetXattr, request, async move {
             let value = fs.getxattr(request.ino, &name).await;
             if name == CURRENT_XATTR.as_bytes() {

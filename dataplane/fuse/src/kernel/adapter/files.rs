@@ -176,7 +176,9 @@ impl Adapter {
 
     pub(super) fn open(&self, request: Request, flags: OFlags, clears_set_ids: bool, reply: Reply) {
         self.walks.opened(|| process_of(request.thread));
-        let (fs, device, node) = (self.fs.clone(), self.device.clone(), request.ino);
+        let fs = self.fs.clone();
+        let device = self.device.clone();
+        let node = request.ino;
         let writer = flags
             .intersects(OFlags::ACCMODE)
             .then(|| process_of(request.thread));
@@ -189,10 +191,8 @@ impl Adapter {
             thread: request.thread,
             request: request.id,
         };
-        let (handle, direct) = (
-            handle(request.id, writer, false),
-            self.past_page_cache(flags),
-        );
+        let handle = handle(request.id, writer, false);
+        let direct = self.past_page_cache(flags);
         let quiet = flag_if(writer.is_none(), self.no_flush(node));
         let user = writer.and_then(|_| self.user(request));
         self.serve(Op::Open, request, async move {
@@ -235,7 +235,8 @@ impl Adapter {
     }
 
     fn open_published(&self, request: Request, flags: OFlags, reply: Reply) {
-        let (fs, device) = (self.fs.clone(), self.device.clone());
+        let fs = self.fs.clone();
+        let device = self.device.clone();
         let how = (
             handle(request.id, None, false),
             self.no_flush(request.ino),
@@ -272,7 +273,9 @@ impl Adapter {
 
     /// `buffer` starts with the bytes.
     pub(super) fn write(&self, request: Request, write: IoIn, buffer: &[u8], reply: Reply) {
-        let (started, fs, ino) = (Instant::now(), self.fs.clone(), request.ino);
+        let started = Instant::now();
+        let fs = self.fs.clone();
+        let ino = request.ino;
         let Some(bytes) = buffer.get(..write.size as usize) else {
             return reply.error(libc::EINVAL);
         };
@@ -312,10 +315,8 @@ impl Adapter {
     }
 
     pub(super) fn fallocate(&self, request: Request, allocate: FallocateIn, reply: Reply) {
-        let (fs, mode) = (
-            self.fs.clone(),
-            FallocateFlags::from_bits_retain(allocate.mode),
-        );
+        let fs = self.fs.clone();
+        let mode = FallocateFlags::from_bits_retain(allocate.mode);
         let range = allocate.offset..allocate.offset.saturating_add(allocate.length);
         self.serve(Op::Write, request, async move {
             answer(
@@ -329,8 +330,11 @@ impl Adapter {
 
     /// Saves what was written when a program has closed its last descriptor to write, and releases its locks.
     pub(super) fn flush(&self, request: Request, flush: FlushIn, reply: Reply) {
-        let (fs, mounter, node) = (self.fs.clone(), self.mounter.clone(), request.ino);
-        let (opener, thread) = (writer(flush.fh), request.thread);
+        let fs = self.fs.clone();
+        let mounter = self.mounter.clone();
+        let node = request.ino;
+        let opener = writer(flush.fh);
+        let thread = request.thread;
         if opener.is_none() && !fs.has_locks() {
             return reply.ok();
         }
@@ -374,7 +378,8 @@ impl Adapter {
     }
 
     pub(super) fn release(&self, request: Request, release: ReleaseIn, reply: Reply) {
-        let (fs, node) = (self.fs.clone(), request.ino);
+        let fs = self.fs.clone();
+        let node = request.ino;
         let writes = release.flags & OFlags::ACCMODE.bits() != 0 || has_created(release.fh);
         let has_flock = release.release_flags & RELEASE_FLOCK_UNLOCK != 0;
         let flock = has_flock.then(|| flock_owner(release.fh, release.lock_owner));

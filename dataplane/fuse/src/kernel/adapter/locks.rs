@@ -75,7 +75,8 @@ impl Adapter {
         let Some(call) = call(request, lock) else {
             return reply.error(libc::EINVAL);
         };
-        let (fs, invalidations) = (self.fs.clone(), self.invalidations.clone());
+        let fs = self.fs.clone();
+        let invalidations = self.invalidations.clone();
         self.serve(Op::Lock, request, async move {
             let signal = interrupted(request.thread);
             match fs.lock(call, waits.then_some(signal)).await {

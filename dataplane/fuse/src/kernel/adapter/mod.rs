@@ -200,7 +200,8 @@ impl Adapter {
         match work.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(()) => self.fs.metrics.answered(op, started.elapsed()),
             Poll::Pending => {
-                let (fs, thread) = (self.fs.clone(), by.thread);
+                let fs = self.fs.clone();
+                let thread = by.thread;
                 fs.metrics.deferred.inc();
                 self.cpu_latency.deferred();
                 self.waiting.spawn_on(

@@ -63,7 +63,8 @@ fn answer_made(
 
 impl Adapter {
     pub(super) fn lookup(&self, request: Request, name: Vec<u8>, reply: Reply) {
-        let (fs, parent) = (self.fs.clone(), request.ino);
+        let fs = self.fs.clone();
+        let parent = request.ino;
         // Without it, a change could only be reported by making the kernel drop the name, even of a working directory.
         let can_expire = self.capabilities & capability::HAS_EXPIRE_ONLY != 0;
         let markers = is_array_marker(&name).then(|| self.array_markers.clone());
@@ -76,7 +77,8 @@ impl Adapter {
             if value.is_none() && fs.is_writable() {
                 fs.replaced.forget((parent, &name));
             }
-            let (none, lease) = (Duration::ZERO, kernel_lease(valid));
+            let none = Duration::ZERO;
+            let lease = kernel_lease(valid);
             match value {
                 // Its attributes have no lease, and `close` recognizes its descriptors faster by the node id.
                 Some(Found {
@@ -136,7 +138,8 @@ impl Adapter {
     }
 
     pub(super) fn symlink(&self, request: Request, name: Vec<u8>, target: Vec<u8>, reply: Reply) {
-        let (fs, access) = (self.fs.clone(), access(request, 0o644));
+        let fs = self.fs.clone();
+        let access = access(request, 0o644);
         self.serve_change(Op::Other, request, async move {
             let made = fs.symlink((request.ino, &name), &target, access).await;
             let made = fs.unless_made(made, (request.ino, &name), request.id).await;
@@ -209,7 +212,8 @@ impl Adapter {
         let fs = self.fs.clone();
         if flags == RenameFlags::EXCHANGE {
             let exchange = async move {
-                let (one, other) = ((request.ino, &*name), (to.0, &*to.1));
+                let one = (request.ino, &*name);
+                let other = (to.0, &*to.1);
                 let exchange = fs.begin_exchange(request.id);
                 let exchanged = fs.exchange(one, other, &exchange).await;
                 if exchanged.is_ok() {
@@ -226,7 +230,8 @@ impl Adapter {
             return reply.error(libc::EINVAL);
         }
         self.serve_change(Op::Other, request, async move {
-            let (from, to) = ((request.ino, &*name), (to.0, &*to.1));
+            let from = (request.ino, &*name);
+            let to = (to.0, &*to.1);
             let renamed = fs
                 .rename(from, to, no_replace, request.id, request.thread)
                 .await;

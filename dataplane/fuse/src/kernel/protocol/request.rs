@@ -177,7 +177,8 @@ impl Arguments<'_> {
             20 => Operation::Fsync,
             21 => {
                 let ([_size, flags], name) = (self.take()?, self.name()?);
-                let (value, flags) = (self.0.to_vec(), XattrFlags::from_bits_retain(flags));
+                let value = self.0.to_vec();
+                let flags = XattrFlags::from_bits_retain(flags);
                 Operation::SetXattr { name, value, flags }
             }
             22 => {
@@ -200,10 +201,8 @@ impl Arguments<'_> {
             },
             35 | 51 => {
                 let ([flags, mode, _umask, _], name) = (self.take()?, self.name()?);
-                let (name, flags) = (
-                    (opcode == 35).then_some(name),
-                    OFlags::from_bits_retain(flags),
-                );
+                let name = (opcode == 35).then_some(name);
+                let flags = OFlags::from_bits_retain(flags);
                 Operation::Create { name, mode, flags }
             }
             39 => Operation::Ioctl(self.take()?, self.0.to_vec()),
@@ -231,10 +230,8 @@ pub(crate) fn parse(message: &[u8]) -> Option<(Request, Option<Operation>)> {
 /// The number and the length of the request that starts with `head`, if that is one.
 pub(crate) fn outline(head: &[u8]) -> Option<(u64, usize)> {
     let header: InHeader = Arguments(head).take()?;
-    let (length, possible) = (
-        header.len as usize,
-        size_of::<InHeader>()..=WRITE_HEAD + LARGEST_WRITE as usize,
-    );
+    let length = header.len as usize;
+    let possible = size_of::<InHeader>()..=WRITE_HEAD + LARGEST_WRITE as usize;
     possible
         .contains(&length)
         .then_some((header.unique, length))

@@ -81,7 +81,8 @@ pub(crate) fn search(
 impl Search<'_> {
     /// Goes to the position after a path below a root.
     fn start(&mut self, root: &[Name], below: &[Name]) -> Result<()> {
-        let (mut dir, mut path) = (Ino::ROOT, b"/".to_vec());
+        let mut dir = Ino::ROOT;
+        let mut path = b"/".to_vec();
         for (depth, name) in root.iter().chain(below).enumerate() {
             if depth >= root.len() {
                 self.stack.push((dir, path.clone(), Some(name.clone())));

@@ -64,7 +64,8 @@ mod tests {
 
     /// The pauses in 100 ms of work, if each takes `length`.
     fn pauses(length: Duration) -> u32 {
-        let (pace, mut count) = (Pace::new(), 0);
+        let pace = Pace::new();
+        let mut count = 0;
         let mut now = pace.started;
         for _ in 0..10_000 {
             now += Duration::from_micros(10);

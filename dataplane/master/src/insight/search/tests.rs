@@ -6,7 +6,8 @@ use std::{sync::Arc, time::Duration};
 
 /// The mounts `/a`, `/b` and `/c`, each with `files` files and no directory.
 fn flat_mounts(files: usize) -> Meta {
-    let (meta, mut index) = (Meta::open(Arc::new(MemKv::new()), 1 << 20).unwrap(), 0);
+    let meta = Meta::open(Arc::new(MemKv::new()), 1 << 20).unwrap();
+    let mut index = 0;
     let mut apply = |command| {
         index += 1;
         let proposals = vec![Proposal {

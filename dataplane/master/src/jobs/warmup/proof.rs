@@ -57,7 +57,8 @@ pub(super) async fn verify(load: &Load, end: &mut WarmupEnd) -> Result<()> {
         return Ok(());
     }
     end.files_failed = missing.files;
-    let (meta, mut failures) = (load.context.namespace.meta(), Vec::new());
+    let meta = load.context.namespace.meta();
+    let mut failures = Vec::new();
     for ino in missing.first {
         let path = meta.path(ino)?.unwrap_or_default();
         if end.failures.iter().all(|(failed, _)| *failed != path) {
@@ -93,7 +94,8 @@ async fn find_missing(load: &Load, topology: &Arc<Topology>, is_isolated: bool) 
         missing.first.truncate(MAX_FAILURES);
         Ok(())
     };
-    let (start, filter) = (load.start.clone(), load.filter.clone());
+    let start = load.start.clone();
+    let filter = load.filter.clone();
     in_batches(round, &load.context.namespace, start, filter, |files| {
         prove(files)
     })
@@ -144,7 +146,8 @@ fn shares(topology: &Topology, copies: usize, is_isolated: bool, files: &[File])
 }
 
 async fn lacking(load: &Load, worker: &WorkerInfo, share: &Share) -> Result<Vec<File>> {
-    let (fleet, mut lacking) = (&load.context.fleet, Vec::new());
+    let fleet = &load.context.fleet;
+    let mut lacking = Vec::new();
     for part in share.chunks(FILES) {
         let mut files: Vec<_> = part.iter().map(|(file, _)| file.id.into()).collect();
         files.dedup();

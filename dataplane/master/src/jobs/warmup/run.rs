@@ -62,7 +62,8 @@ impl Run {
             at_ns: now_ns(),
             ..end
         };
-        let (name, run) = (name.clone(), row.run.clone());
+        let name = name.clone();
+        let run = row.run.clone();
         warmups
             .record([Command::EndWarmup { name, run, end }])
             .await
@@ -132,10 +133,8 @@ impl Run {
             .meta()
             .warmup_position(&self.0.name)?
             .filter(|_| is_first);
-        let (is_resumed, trail) = (
-            start.is_some(),
-            Arc::new(Trail::after(start.unwrap_or_default())),
-        );
+        let is_resumed = start.is_some();
+        let trail = Arc::new(Trail::after(start.unwrap_or_default()));
         load.filter.trail = Some(trail.clone());
         tokio::select! { loaded = load.work(|progress| job.report(progress)) => loaded?, never = self.record_positions(&trail) => match never {} }
         load.filter.trail = None;
@@ -157,7 +156,8 @@ impl Run {
             let Some(position) = trail.take_done().map(Box::new) else {
                 continue;
             };
-            let (name, run) = (self.0.name.clone(), self.0.row.run.clone());
+            let name = self.0.name.clone();
+            let run = self.0.row.run.clone();
             if let Err(error) = self
                 .0
                 .context()

@@ -254,7 +254,8 @@ impl Leases {
         }
         let closed = self.closed.block(subtrees.clone());
         let recalled = timeout(PATIENCE, async {
-            let (order, mut all) = (self.order.lock(subtrees.clone()).await, Vec::new());
+            let order = self.order.lock(subtrees.clone()).await;
+            let mut all = Vec::new();
             if find() != found {
                 return Err(waiting());
             }

@@ -66,7 +66,8 @@ impl Table {
     /// Asks the holders of directories, other than `except`. Returns the id of the recall, and whom it concerns.
     pub(super) fn recall(&mut self, dirs: &[Ino], except: u64) -> (u64, BTreeSet<u64>) {
         self.last_recall += 1;
-        let (id, mut asked) = (self.last_recall, BTreeSet::new());
+        let id = self.last_recall;
+        let mut asked = BTreeSet::new();
         for dir in dirs {
             for of in self
                 .dirs

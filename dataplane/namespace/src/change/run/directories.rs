@@ -157,7 +157,8 @@ impl Runner {
         to: &[u8],
     ) -> Result<bool> {
         self.require_changeable(mount, from).await?;
-        let (store, scope) = (self.mounts.store(mount)?, self.fence.open(mount, from));
+        let store = self.mounts.store(mount)?;
+        let scope = self.fence.open(mount, from);
         let writer = writer_of(&*store)?;
         let is_renamed = scope
             .send(&*store, writer.rename_directory(from, to).err_into())

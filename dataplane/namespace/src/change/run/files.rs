@@ -75,10 +75,8 @@ impl Runner {
             return Ok(Found::only(expected.cloned()));
         }
         self.enter(mount, Activity::Changing).await?;
-        let (first, second) = (
-            &*self.mounts.side(mount, Side::Primary)?,
-            &*self.mounts.side(mount, Side::Secondary)?,
-        );
+        let first = &*self.mounts.side(mount, Side::Primary)?;
+        let second = &*self.mounts.side(mount, Side::Secondary)?;
         let (primary, secondary) = try_join(object(first, key), object(second, key)).await?;
         if secondary.is_none() {
             self.require_secondary_mounted(mount).await?;
@@ -154,10 +152,8 @@ impl Runner {
         side: Side,
         source: &Object,
     ) -> Result<()> {
-        let (key, step) = (
-            &source.key[..],
-            Step::Delete(side, source.fingerprint.clone()),
-        );
+        let key = &source.key[..];
+        let step = Step::Delete(side, source.fingerprint.clone());
         let scope = self.fence.open(mount, key).recorded().await?;
         self.run(&scope, mount, [key, key], vec![step], Removal::Copied)
             .await
@@ -192,10 +188,8 @@ impl Runner {
             ));
         }
         // A copy that arrives late finds no source, so the new key need not wait for one.
-        let (scope, _target) = (
-            self.scope(*mount, key, Request::Rename).await?,
-            self.fence.open(*mount, to),
-        );
+        let scope = self.scope(*mount, key, Request::Rename).await?;
+        let _target = self.fence.open(*mount, to);
         self.run(
             &scope,
             *mount,
@@ -325,11 +319,11 @@ impl Runner {
         to: &[u8],
         replaces: Option<Fingerprint>,
     ) -> Result<Fingerprint> {
-        let (mount, key, version) = (file.mount, &file.key, &file.fingerprint);
-        let (store, side) = (
-            &*self.mounts.side(mount, side)?,
-            self.has_two_stores(mount).then_some(side),
-        );
+        let mount = file.mount;
+        let key = &file.key;
+        let version = &file.fingerprint;
+        let store = &*self.mounts.side(mount, side)?;
+        let side = self.has_two_stores(mount).then_some(side);
         let writer = writer_of(store)?;
         if side.is_some() {
             create_parent(store, to).await?;
@@ -407,7 +401,8 @@ impl Runner {
     ) -> Result<Fingerprint> {
         self.fence.give_way(mount, key).await;
         self.enter(mount, Activity::Changing).await?;
-        let (store, _scope) = (self.mounts.store(mount)?, self.fence.open(mount, key));
+        let store = self.mounts.store(mount)?;
+        let _scope = self.fence.open(mount, key);
         let copy = match copy_object(&*store, object, key).await {
             Err(error) if error.code == Code::Unsupported => {
                 self.transfer(
@@ -444,12 +439,11 @@ impl Runner {
         (mount, key): (MountId, &[u8]),
         replaces: Option<Fingerprint>,
     ) -> Result<Fingerprint> {
-        let (target, condition) = (self.mounts.store(mount)?, &replaces.clone().into());
-        let (target, from, version) = (
-            writer_of(&*target)?,
-            &original.key[..],
-            &original.fingerprint,
-        );
+        let target = self.mounts.store(mount)?;
+        let condition = &replaces.clone().into();
+        let target = writer_of(&*target)?;
+        let from = &original.key[..];
+        let version = &original.fingerprint;
         let inside = if original.mount == mount {
             Some(
                 target

@@ -36,7 +36,8 @@ pub(super) struct Pair {
 }
 
 pub(super) async fn list(store: &dyn UnderStore) -> Result<Vec<String>> {
-    let (mut pages, mut marks) = (store.list(MARKS.as_bytes(), Depth::Directory), Vec::new());
+    let mut pages = store.list(MARKS.as_bytes(), Depth::Directory);
+    let mut marks = Vec::new();
     while let Some(page) = pages.try_next().await? {
         let keys = page
             .prefixes
@@ -101,7 +102,8 @@ fn owner(primary: &[String], secondary: &[String], uri: &str) -> Result<Option<S
             "{uri} belongs to another primary store: mount the share of this one, give each its own secondary store, or remove {MARKS}{SECONDARY_OF}{id}/ there if that one is gone"
         )));
     }
-    let (id, used) = (of(SECONDARY_OF, secondary).next(), uses(uri));
+    let id = of(SECONDARY_OF, secondary).next();
+    let used = uses(uri);
     if id.is_none() && primary.contains(&used) {
         return Err(refusal(format!(
             "{uri} has lost its mark: mount its disk or share, or remove {MARKS}{used}/ from the primary store to accept a new one"
@@ -157,10 +159,8 @@ impl Runner {
 
     /// Fails if a directory that was marked lacks its mark, so that what else it lacks means nothing.
     pub(in crate::change) async fn require_secondary_mounted(&self, mount: MountId) -> Result<()> {
-        let (spec, secondary) = (
-            self.spec(mount)?,
-            &*self.mounts.side(mount, Side::Secondary)?,
-        );
+        let spec = self.spec(mount)?;
+        let secondary = &*self.mounts.side(mount, Side::Secondary)?;
         if let Some(uri) = spec.secondary().filter(|_| spec.is_secondary_writable())
             && on_disk::file_system_at(secondary, b"").await?.is_some()
             && list(secondary).await?.is_empty()
@@ -183,10 +183,8 @@ impl Runner {
                 "the secondary store has this name, and is read-only",
             ));
         };
-        let (primary, secondary) = (
-            &*self.mounts.side(mount, Side::Primary)?,
-            &*self.mounts.side(mount, Side::Secondary)?,
-        );
+        let primary = &*self.mounts.side(mount, Side::Primary)?;
+        let secondary = &*self.mounts.side(mount, Side::Secondary)?;
         let own = list(primary).await?;
         let theirs = list(secondary).await?;
         // Another cluster may have marked both in between.
@@ -219,11 +217,10 @@ impl Runner {
 
     /// Frees a secondary store that has no file of its own any more.
     pub(in crate::change) async fn disown(&self, mount: MountId) -> Result<()> {
-        let (spec, mut pair) = (self.spec(mount)?, self.pair(mount).await?);
-        let (primary, secondary) = (
-            &*self.mounts.side(mount, Side::Primary)?,
-            &*self.mounts.side(mount, Side::Secondary)?,
-        );
+        let spec = self.spec(mount)?;
+        let mut pair = self.pair(mount).await?;
+        let primary = &*self.mounts.side(mount, Side::Primary)?;
+        let secondary = &*self.mounts.side(mount, Side::Secondary)?;
         pair.proven = None;
         if let Some(uri) = spec.secondary().filter(|_| spec.is_secondary_writable())
             && let Ok(Some(id)) = owner(&list(primary).await?, &list(secondary).await?, uri)

@@ -136,8 +136,9 @@ impl Runner {
             ..CopyTask::default()
         };
         let (permits, permitted) = mpsc::channel(1);
-        let (mut events, mut permits, mut copy) =
-            (self.start(task, permitted)?, Some(permits), None);
+        let mut events = self.start(task, permitted)?;
+        let mut permits = Some(permits);
+        let mut copy = None;
         let mut joining = None;
         while let Some(event) = events.try_next().await? {
             if event.kind() == Kind::Ready {

@@ -96,10 +96,8 @@ impl Runner {
             .room
             .acquire_many(file.size().min(PART_SIZE) as u32)
             .await;
-        let (source, target) = (
-            &*self.mounts.store(file.mount)?,
-            &*self.mounts.store(mount)?,
-        );
+        let source = &*self.mounts.store(file.mount)?;
+        let target = &*self.mounts.store(mount)?;
         let read = |range| {
             source
                 .read(&file.key, range, &file.fingerprint)

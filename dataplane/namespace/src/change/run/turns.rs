@@ -143,7 +143,8 @@ impl Runner {
         if taken.is_some_and(|taken| (0..USED_MS).contains(&(now - taken))) {
             return Ok(());
         }
-        let (store, who) = (self.mounts.side(mount, Side::Primary)?, self.who(mount)?);
+        let store = self.mounts.side(mount, Side::Primary)?;
+        let who = self.who(mount)?;
         let has = |marks: &[String], wanted| {
             marks
                 .iter()
@@ -172,11 +173,9 @@ impl Runner {
 
     /// Ends the turn of a move early, unless one of its requests may still arrive.
     pub(in crate::change) async fn leave(&self, mount: MountId) -> Result<()> {
-        let (mut pair, store, who) = (
-            self.pair(mount).await?,
-            self.mounts.side(mount, Side::Primary)?,
-            self.who(mount)?,
-        );
+        let mut pair = self.pair(mount).await?;
+        let store = self.mounts.side(mount, Side::Primary)?;
+        let who = self.who(mount)?;
         if self.fence.has_scopes(mount) {
             return Ok(());
         }

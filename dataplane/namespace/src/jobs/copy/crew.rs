@@ -124,7 +124,8 @@ impl<'a> Crew<'a> {
         let mut events = self.context.through.assign(task, permitted)?;
         let answered =
             |permit: &Option<CopyPermit<'_>>| permit.iter().for_each(CopyPermit::answered);
-        let (mut counted, mut ended) = (Counted(self.job, 0), None);
+        let mut counted = Counted(self.job, 0);
+        let mut ended = None;
         // To its end: `h2` closes a connection on which too many streams were dropped.
         while let Some(event) = events.try_next().await.inspect_err(|error| {
             if !error.code.is_transient() {

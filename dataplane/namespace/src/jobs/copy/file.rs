@@ -26,11 +26,10 @@ pub(super) struct FileCopier<'a> {
 
 impl FileCopier<'_> {
     pub(super) async fn attempt(&self, item: &Item, is_first: bool) -> Result<()> {
-        let (context, namespace) = (self.context, &self.context.namespace);
-        let (to, name) = (
-            Destination::new(context, item.above(context).await?)?,
-            &item.to.1,
-        );
+        let context = self.context;
+        let namespace = &self.context.namespace;
+        let to = Destination::new(context, item.above(context).await?)?;
+        let name = &item.to.1;
         for (dir, name) in [(item.from.0, &item.from.1), (to.dir, name)] {
             if !is_first
                 && context
@@ -51,7 +50,8 @@ impl FileCopier<'_> {
                 "the target has a directory of this name",
             ));
         }
-        let (source, key) = (namespace.file(attr.ino, false)?, to.key(name)?);
+        let source = namespace.file(attr.ino, false)?;
+        let key = to.key(name)?;
         let replaces = context
             .through
             .file(to.dir, name)?
@@ -115,7 +115,8 @@ impl FileCopier<'_> {
             .await?;
         let mut has_copy = context.through.file(to.dir, &item.to.1)?.is_some();
         if !to.spec.is_scratch() {
-            let (store, key) = (&*context.mounts.store(to.mount)?, to.key(&item.to.1)?);
+            let store = &*context.mounts.store(to.mount)?;
+            let key = to.key(&item.to.1)?;
             has_copy &= store.version(&key).await?.as_ref() == Some(copy);
             if let Some((_, anchor)) = self
                 .guards

@@ -97,10 +97,8 @@ impl Guards {
         top: &Arc<Item>,
         deletes: bool,
     ) -> Result<Guards> {
-        let (from, to) = (
-            stored(context, top.from.0, &top.from.1)?,
-            stored(context, top.above(context).await?, &top.to.1)?,
-        );
+        let from = stored(context, top.from.0, &top.from.1)?;
+        let to = stored(context, top.above(context).await?, &top.to.1)?;
         let mut guards = Guards::default();
         let kind = top.attr.kind;
         if let Some(to) = &to {
@@ -119,7 +117,8 @@ impl Guards {
             top.present.is_some()
                 && (kind == FileKind::Directory || deletes && top.from.1 == top.to.1)
         }) {
-            let (source, target) = (&from.prefix(kind)[..], &to.prefix(kind)[..]);
+            let source = &from.prefix(kind)[..];
+            let target = &to.prefix(kind)[..];
             let depth = if kind == FileKind::Directory {
                 Depth::Recursive
             } else {
@@ -182,7 +181,9 @@ pub(super) async fn require_distinct(context: &Context, top: &Arc<Item>) -> Resu
         top.all(context.namespace.meta())
             .try_filter(|item| std::future::ready(item.attr.kind == FileKind::Directory))
     };
-    let (mut sources, mut items, mut count) = (HashSet::new(), directories(), 0);
+    let mut sources = HashSet::new();
+    let mut items = directories();
+    let mut count = 0;
     while let Some(item) = items.try_next().await? {
         count += 1;
         if count > MAX_MERGED {
@@ -195,7 +196,8 @@ pub(super) async fn require_distinct(context: &Context, top: &Arc<Item>) -> Resu
         // It may mend a broken link. The copy reports a failure.
         let _ = item.directory(context).await;
     }
-    let (mut targets, mut items) = (HashMap::new(), directories());
+    let mut targets = HashMap::new();
+    let mut items = directories();
     while let Some(item) = items.try_next().await? {
         let Ok(target) = item.directory(context).await else {
             continue;

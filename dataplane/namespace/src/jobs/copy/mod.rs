@@ -101,7 +101,8 @@ impl Work for Requested {
 impl Requested {
     /// The normal form of a path, its directory and its name, once all below it was compared with the stores.
     async fn locate(&self, path: &[u8]) -> Result<(Vec<u8>, Ino, Name)> {
-        let (namespace, mut names) = (&self.context.namespace, segments(path)?);
+        let namespace = &self.context.namespace;
+        let mut names = segments(path)?;
         let root = || {
             Error::new(
                 Code::InvalidArgument,
@@ -112,10 +113,8 @@ impl Requested {
         let above = names
             .iter()
             .fold(b"/".to_vec(), |path, name| join(path, name.as_bytes()));
-        let (dir, path) = (
-            namespace.resolve(&above).await?.attr.ino,
-            join(above, name.as_bytes()),
-        );
+        let dir = namespace.resolve(&above).await?.attr.ino;
+        let path = join(above, name.as_bytes());
         await_stored(&self.context, &String::from_utf8_lossy(&path)).await?;
         if namespace
             .lookup(dir, &name)
@@ -137,7 +136,8 @@ impl Requested {
 
     /// What to copy, and the path of the target.
     async fn prepare(&self) -> Result<(Arc<Item>, Vec<u8>)> {
-        let (context, meta) = (&self.context, self.context.namespace.meta());
+        let context = &self.context;
+        let meta = self.context.namespace.meta();
         let (source, from, name) = self.locate(&self.request.source).await?;
         let (target, to, new_name) = self.locate(&self.request.target).await?;
         let refuse =
@@ -202,7 +202,8 @@ impl Requested {
 
     /// Finds out whether a file that looks like its copy has the same bytes, and in a dry run what a copy would lack.
     async fn inspect(&self, job: &Job, crew: &Crew<'_>, top: &Item, item: &Item) -> Result<()> {
-        let (context, meta) = (&self.context, self.context.namespace.meta());
+        let context = &self.context;
+        let meta = self.context.namespace.meta();
         if meta.file_ref(item.attr.ino)?.is_none() {
             return Ok(());
         }
@@ -296,7 +297,8 @@ impl Requested {
     }
 
     async fn execute(&self, job: &Job, top: Arc<Item>) -> Result<()> {
-        let (context, deletes) = (&self.context, self.request.delete_source);
+        let context = &self.context;
+        let deletes = self.request.delete_source;
         let guards = Guards::establish(context, &top, deletes).await?;
         require_distinct(context, &top).await?;
         if guards.links.is_empty() {
@@ -386,7 +388,8 @@ impl Requested {
     }
 
     async fn remove_directories(&self, job: &Job, top: &Arc<Item>) -> Result<()> {
-        let (mut items, mut directories) = (top.all(self.context.namespace.meta()), Vec::new());
+        let mut items = top.all(self.context.namespace.meta());
+        let mut directories = Vec::new();
         while let Some(item) = items.try_next().await? {
             directories.extend(
                 (item.attr.kind == FileKind::Directory)

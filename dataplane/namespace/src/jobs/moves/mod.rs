@@ -76,7 +76,8 @@ impl Moves {
 
     /// Gives every mount with a policy a job. Never ends.
     pub async fn run(self) {
-        let (started, mut had_secondary) = (Instant::now(), BTreeMap::new());
+        let started = Instant::now();
+        let mut had_secondary = BTreeMap::new();
         loop {
             self.sweep();
             had_secondary.retain(|_, seen: &mut Instant| seen.elapsed() < RECORDS_KEPT);
@@ -134,7 +135,8 @@ impl Moves {
         is_dry: bool,
         restart: bool,
     ) -> Option<(Arc<Job>, Slot)> {
-        let (secondary, mut policy) = (spec.secondary()?, MovePolicy::of(spec).ok()??);
+        let secondary = spec.secondary()?;
+        let mut policy = MovePolicy::of(spec).ok()??;
         // A restored policy may have been withdrawn or reversed since.
         let era = self.context.namespace.meta().era().ok()?;
         let is_restored = era.is_some_and(|era| era.may_lack_names(mount));

@@ -48,7 +48,8 @@ fn on_wire(side: Side) -> i32 {
 
 impl Mover<'_> {
     pub(super) async fn attempt(&self, listed: &Object, is_first: bool) -> Result<()> {
-        let (route, to) = (self.route, self.route.policy.to);
+        let route = self.route;
+        let to = self.route.policy.to;
         // Either store may have an upload whose publication waits for an earlier request.
         let requests = Earlier::Requests((route.mount, &listed.key));
         let has_waited = self.through.wait_for(requests).await;
@@ -109,7 +110,8 @@ impl Mover<'_> {
         {
             return Err(hidden());
         }
-        let (mut at, mut place) = (Ino::ROOT, None);
+        let mut at = Ino::ROOT;
+        let mut place = None;
         for name in segments(&self.route.path(&source.key))? {
             if namespace.meta().lookup(at, &name)?.is_none()
                 && namespace.lookup(at, &name).await?.0.is_none()
@@ -271,7 +273,8 @@ impl Mover<'_> {
         check_copied_key(&*target, &subject.source.key)?;
         self.require_unlinked(&subject.source.key).await?;
         self.anchor.require_mounted(&*target).await?;
-        let (is_shown, is_new) = (self.route.policy.to == Side::Primary, replaces.is_none());
+        let is_shown = self.route.policy.to == Side::Primary;
+        let is_new = replaces.is_none();
         let gate = async {
             let permit = self.permit(subject).await?;
             match replaces.clone() {
@@ -398,10 +401,8 @@ impl Mover<'_> {
             .await;
         let held = self.through.hold(Claim::removal(place)).await?;
         route.submit(change::Relocate::Enter).await?;
-        let (target, record) = (
-            route.target()?.version(key).await?,
-            route.record(key)?.ok_or_else(changed)?,
-        );
+        let target = route.target()?.version(key).await?;
+        let record = route.record(key)?.ok_or_else(changed)?;
         if action(route.policy.to, fingerprint, target.as_ref(), Some(&record)) != Action::Release {
             return Err(changed());
         }

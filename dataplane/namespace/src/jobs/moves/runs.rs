@@ -160,7 +160,8 @@ impl Runs {
         if let Err(error) = result {
             job.fail(job.spec.subject.clone(), error.to_string());
         }
-        let (progress, status) = (job.progress(), &mut *self.status.lock());
+        let progress = job.progress();
+        let status = &mut *self.status.lock();
         let first = progress.failures.first();
         status.error = first.map_or_else(String::new, |it| {
             format!("{}: {}", String::from_utf8_lossy(&it.path), it.reason)

@@ -177,7 +177,8 @@ impl Job {
         turns: &Semaphore,
         mut requests: mpsc::Receiver<oneshot::Sender<Result<()>>>,
     ) {
-        let (mut attempts, mut result) = (pin!(self.attempts(work, turns)), None);
+        let mut attempts = pin!(self.attempts(work, turns));
+        let mut result = None;
         let result = loop {
             if let Some(result) = result {
                 break result;

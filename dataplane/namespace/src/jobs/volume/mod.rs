@@ -59,7 +59,8 @@ struct Requested {
 
 impl Work for Requested {
     async fn run(&self, job: &Job) -> Result<()> {
-        let (context, who) = (&self.context, self.who.clone());
+        let context = &self.context;
+        let who = self.who.clone();
         let VolumeJob { path, source, .. } = &self.request;
         job.restart();
         let (entry, result) = match self.request.kind() {
@@ -157,7 +158,8 @@ async fn entries(
     if after.is_none() && context.through.directory(dir)?.mount.is_some() {
         context.namespace.sync().compare_directory(dir).await?;
     }
-    let (meta, from) = (context.namespace.meta().clone(), after.clone());
+    let meta = context.namespace.meta().clone();
+    let from = after.clone();
     let entries = blocking(move || meta.read_dir(dir, from.as_ref(), DIR_BATCH)).await??;
     *after = entries.last().map(|(name, _)| name.clone());
     Ok(entries)

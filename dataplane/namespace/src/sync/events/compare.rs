@@ -102,7 +102,8 @@ impl Comparer {
 
     /// Alone in the directory, because an older answer of the store must not be committed after a newer one.
     async fn compare_locked(&self, dir: Ino, hints: &Hints) -> Result<Rest> {
-        let (context, lock) = (&self.sync.context, self.sync.locks.of(dir));
+        let context = &self.sync.context;
+        let lock = self.sync.locks.of(dir);
         let _alone = lock.write().await;
         let (moment, state) = context.begin_in(dir)?;
         let is_listed = state.synced_ns.is_some();
@@ -121,7 +122,8 @@ impl Comparer {
                 .chunks(TOGETHER)
                 .map(|names| self.find_all(&*store, &state, names));
             let answers = join_all(groups).await.into_iter().flatten();
-            let (mut entries, mut gone) = (Vec::new(), Vec::new());
+            let mut entries = Vec::new();
+            let mut gone = Vec::new();
             for ((name, _), answer) in names.iter().cloned().zip(answers) {
                 match (answer, existing(&context.meta, dir, &name)?) {
                     (Err(error), _) => failure = Some(error),
@@ -169,7 +171,8 @@ impl Comparer {
     /// Drops hints that the tree agrees with, or that concern what no client has seen. Returns known directories
     /// separately.
     fn news(&self, dir: Ino, state: &DirState, hints: &Hints) -> Result<(Hints, Vec<Name>)> {
-        let (mut news, mut directories) = (Hints::default(), Vec::new());
+        let mut news = Hints::default();
+        let mut directories = Vec::new();
         for (name, hint) in &hints.0 {
             let was_missed = || {
                 self.sync

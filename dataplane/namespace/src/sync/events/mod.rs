@@ -73,7 +73,8 @@ impl Events {
 
     /// Starts and stops sources as the mount table says.
     pub fn reconcile(&self) {
-        let (context, mut appliers) = (&self.sync.context, self.appliers.lock());
+        let context = &self.sync.context;
+        let mut appliers = self.appliers.lock();
         appliers.retain(|id, applier| {
             let row = context.meta.mount(*id);
             let stays = row.is_some_and(|row| applier.subscription.serves(&row.spec));
@@ -137,7 +138,8 @@ impl Events {
     }
 
     async fn supervise(self: Arc<Events>) {
-        let (mut must_invalidate, mut not_before) = (false, Instant::now());
+        let mut must_invalidate = false;
+        let mut not_before = Instant::now();
         loop {
             sleep(TICK).await;
             self.reconcile();

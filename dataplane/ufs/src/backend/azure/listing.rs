@@ -81,14 +81,16 @@ impl Tag {
 /// Reads the response to a list request.
 pub(super) fn read(document: &[u8]) -> Result<Listing, BadAnswer> {
     let mut listing = Listing::default();
-    let (page, archived) = (&mut listing.page, &mut listing.archived);
+    let page = &mut listing.page;
+    let archived = &mut listing.archived;
     let blank = || Object {
         key: Bytes::new(),
         fingerprint: Fingerprint::default(),
         mtime_ns: 0,
         access: None,
     };
-    let (mut object, mut is_directory) = (blank(), false);
+    let mut object = blank();
+    let mut is_directory = false;
     let root = walk(document, Tag::of, |path, text| {
         let [Tag::Results, path @ ..] = path else {
             return Ok(());

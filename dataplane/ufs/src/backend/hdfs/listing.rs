@@ -55,7 +55,8 @@ impl Directory {
         let mut attempts = Attempts::default();
         let mut page = Vec::new();
         loop {
-            let (found, directory) = (&mut page, &mut *self);
+            let found = &mut page;
+            let directory = &mut *self;
             let request = |client: hdfs_native::Client| async move {
                 let Directory {
                     path,

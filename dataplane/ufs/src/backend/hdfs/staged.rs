@@ -72,7 +72,8 @@ impl Staged {
             options.replication = model.replication.filter(|replicas| *replicas > 1);
         }
         let name = format!("{STAGED_PREFIX}{:032x}", rand::random::<u128>());
-        let (path, options) = (&sibling(target, &name), &options);
+        let path = &sibling(target, &name);
+        let options = &options;
         let create = |client: Client| async move { client.create(path, options).await };
         let file = match tree.change("write", target, create).await {
             Err(error) if error.code == Code::NotFound => {
@@ -222,7 +223,8 @@ impl Drop for Staged {
         let (State::Open(_) | State::Closed, Ok(runtime)) = (&state, Handle::try_current()) else {
             return;
         };
-        let (tree, path) = (self.tree.clone(), self.path());
+        let tree = self.tree.clone();
+        let path = self.path();
         runtime.spawn(async move {
             if let State::Open(mut file) = state {
                 // Only to end the connection.

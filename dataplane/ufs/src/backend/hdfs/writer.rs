@@ -75,7 +75,8 @@ impl HdfsStore {
     /// Deletes the staged files of a directory that has nothing else: listings show it as empty.
     async fn clear(&self, path: &str) -> Result<()> {
         let list = |client: Client| async move {
-            let (entries, mut staged) = (client.list_status_iter(path, false), Vec::new());
+            let entries = client.list_status_iter(path, false);
+            let mut staged = Vec::new();
             while let Some(FileStatus { path, .. }) = entries.next().await.transpose()? {
                 if !is_staged(&path) {
                     return Ok(None);
@@ -252,7 +253,8 @@ impl StoreWriter for HdfsStore {
     }
 
     async fn delete(&self, key: &[u8], deletion: Deletion<'_>) -> Result<()> {
-        let (tree, path) = (&self.tree, &self.target(key)?);
+        let tree = &self.tree;
+        let path = &self.target(key)?;
         let mut attempts = Attempts::default();
         while let Some(found) = tree.file(path).await? {
             if fingerprint(&found) != *deletion.expected() {
@@ -275,7 +277,8 @@ impl StoreWriter for HdfsStore {
         to: &[u8],
         condition: &Precondition,
     ) -> Result<Fingerprint> {
-        let (source, target) = (self.target(from)?, self.target(to)?);
+        let source = self.target(from)?;
+        let target = self.target(to)?;
         let own = self.tree.expect(&source, expected).await?;
         if let Precondition::Version(version) = condition
             && self.tree.owners.view != View::Store
@@ -299,7 +302,9 @@ impl StoreWriter for HdfsStore {
     }
 
     async fn rename_directory(&self, from: &[u8], to: &[u8]) -> Result<bool> {
-        let (tree, source, target) = (&self.tree, &self.target(from)?, &self.target(to)?);
+        let tree = &self.tree;
+        let source = &self.target(from)?;
+        let target = &self.target(to)?;
         tree.create_parent(target).await?;
         self.clear(target).await?;
         let mut attempts = Attempts::default();
@@ -327,7 +332,8 @@ impl StoreWriter for HdfsStore {
             is_repeated,
             ..
         } = new;
-        let (tree, path) = (&self.tree, &self.target(prefix)?);
+        let tree = &self.tree;
+        let path = &self.target(prefix)?;
         let is_new = tree.status(path).await?.is_none();
         tree.create_directory(path).await?;
         if is_new && let Some(own) = tree.status(path).await? {

@@ -432,9 +432,11 @@ pub async fn commit_of(store: &dyn UnderStore) -> Result<Option<String>> {
 #[async_trait]
 impl UnderStore for HubStore {
     fn list(&self, prefix: &[u8], depth: Depth) -> BoxStream<'static, Result<ListPage>> {
-        let (hub, prefix) = (self.0.clone(), Bytes::copy_from_slice(prefix));
+        let hub = self.0.clone();
+        let prefix = Bytes::copy_from_slice(prefix);
         stream::try_unfold((0, None), move |(pages, url): (usize, Option<Url>)| {
-            let (hub, prefix) = (hub.clone(), prefix.clone());
+            let hub = hub.clone();
+            let prefix = prefix.clone();
             async move {
                 if pages > 0 && url.is_none() {
                     return Ok(None);

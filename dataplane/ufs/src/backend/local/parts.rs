@@ -157,7 +157,8 @@ impl LocalStore {
         let mut unsynced = 0;
         while let Some(piece) = pieces.try_next().await? {
             unsynced += piece.len() as u64;
-            let (to, is_due) = (to.clone(), unsynced > 4 * PART_SIZE);
+            let to = to.clone();
+            let is_due = unsynced > 4 * PART_SIZE;
             let write = move |_: &LocalStore| {
                 let mut written = (&to.file).write_all(&piece);
                 if is_due {
@@ -185,7 +186,8 @@ impl LocalStore {
         };
         let part = self.change(open).await?;
         loop {
-            let (to, part) = (to.clone(), part.clone());
+            let to = to.clone();
+            let part = part.clone();
             let copy = move |_: &LocalStore| {
                 let copied = io::copy(&mut (&**part).take(4 * PART_SIZE), &mut &to.file);
                 let synced = copied.and_then(|bytes| to.file.sync_data().map(|()| bytes));

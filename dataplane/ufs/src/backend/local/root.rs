@@ -155,7 +155,8 @@ impl Root {
 
     /// `None`: it is no link.
     pub(super) fn read_link(&self, path: &Path) -> Option<PathBuf> {
-        let (dir, name) = (self.open(path.parent()?, SEARCH).ok()?, path.file_name()?);
+        let dir = self.open(path.parent()?, SEARCH).ok()?;
+        let name = path.file_name()?;
         Some(OsStr::from_bytes(fs::readlinkat(dir, name, []).ok()?.as_bytes()).into())
     }
 
@@ -198,12 +199,14 @@ impl Root {
     }
 
     pub(super) fn rename(&self, from: &Path, to: &Path) -> Result<()> {
-        let (from, to) = (self.parent(from)?, self.parent(to)?);
+        let from = self.parent(from)?;
+        let to = self.parent(to)?;
         Ok(fs::renameat(from.0, from.1, to.0, to.1)?)
     }
 
     pub(super) fn hard_link(&self, from: &Path, to: &Path) -> Result<()> {
-        let (from, to) = (self.parent(from)?, self.parent(to)?);
+        let from = self.parent(from)?;
+        let to = self.parent(to)?;
         Ok(fs::linkat(from.0, from.1, to.0, to.1, AtFlags::empty())?)
     }
 

@@ -158,7 +158,8 @@ impl LocalStore {
         upload: &Upload,
     ) -> Result<()> {
         for number in 0..expected.size.div_ceil(PART_SIZE) {
-            let (from, offset) = (source.to_owned(), number * PART_SIZE);
+            let from = source.to_owned();
+            let offset = number * PART_SIZE;
             let length = PART_SIZE.min(expected.size - offset) as usize;
             let read = move |store: &LocalStore| {
                 let mut piece = vec![0; length];
@@ -172,7 +173,8 @@ impl LocalStore {
             let piece = self.change(read).await?;
             self.write_at(upload, offset, piece.into()).await?;
         }
-        let (source, expected) = (source.to_owned(), expected.clone());
+        let source = source.to_owned();
+        let expected = expected.clone();
         let compare = move |store: &LocalStore| match present(&store.root, &source)? {
             Some(found) if found == expected => Ok(()),
             _ => Err(changed(&source)),

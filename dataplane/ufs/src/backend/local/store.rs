@@ -136,7 +136,9 @@ impl LocalStore {
 
     /// Blocks. Waking a thread costs more than a `stat`, so one looks for all keys.
     pub(super) fn find_all(&self, keys: Vec<Vec<u8>>) -> Result<ListPage> {
-        let (root, mut page, wanted) = (self.open_root()?, ListPage::default(), keys.len());
+        let root = self.open_root()?;
+        let mut page = ListPage::default();
+        let wanted = keys.len();
         for key in keys {
             self.counter.stat();
             let Ok(path) = self.path(&key) else { continue };
@@ -226,7 +228,8 @@ impl UnderStore for LocalStore {
         };
         let (sender, receiver) = mpsc::channel(QUEUE);
         let prefix = prefix.to_vec();
-        let (store, threads) = (self.clone(), self.threads.clone());
+        let store = self.clone();
+        let threads = self.threads.clone();
         let begin = async move {
             let permit = threads.permit().await?;
             // Once the stream and with it the receiver is dropped, the next send ends the walk.
@@ -254,7 +257,8 @@ impl UnderStore for LocalStore {
 
     async fn stat(&self, key: &[u8]) -> Result<Object> {
         self.counter.stat();
-        let (store, key) = (self.clone(), key.to_vec());
+        let store = self.clone();
+        let key = key.to_vec();
         let threads = self.threads.clone();
         threads
             .run(move || {
@@ -282,7 +286,8 @@ impl UnderStore for LocalStore {
         let Some(key) = prefix.strip_suffix(b"/") else {
             return Ok(false);
         };
-        let (store, key) = (self.clone(), key.to_vec());
+        let store = self.clone();
+        let key = key.to_vec();
         let looking = self.threads.run(move || {
             let Ok(path) = store.path(&key) else {
                 return Ok(false);
@@ -334,7 +339,9 @@ impl UnderStore for LocalStore {
     async fn read(&self, key: &[u8], range: Range<u64>, expected: &Fingerprint) -> Result<Body> {
         self.counter.read();
         let path = self.path(key)?;
-        let (root, wanted, part) = (self.root.clone(), expected.clone(), range.clone());
+        let root = self.root.clone();
+        let wanted = expected.clone();
+        let part = range.clone();
         let threads = self.threads.clone();
         let opening = self
             .threads
@@ -350,9 +357,11 @@ impl UnderStore for LocalStore {
             ));
         }
         let fingerprint = reading.expected.clone();
-        let (counter, threads) = (self.counter.clone(), self.threads.clone());
+        let counter = self.counter.clone();
+        let threads = self.threads.clone();
         let bytes = stream::try_unfold(Some(reading), move |state| {
-            let (counter, threads) = (counter.clone(), threads.clone());
+            let counter = counter.clone();
+            let threads = threads.clone();
             async move {
                 let Some(mut state) = state else {
                     return Ok(None);

@@ -223,10 +223,8 @@ impl LocalStore {
         modes::change(&file, change)
             .and_then(|()| file.sync_all())
             .map_err(unable)?;
-        let (after, found) = (
-            fingerprint(&stat()?),
-            self.look_up(&self.open_root()?, path),
-        );
+        let after = fingerprint(&stat()?);
+        let found = self.look_up(&self.open_root()?, path);
         if expected.is_some_and(|expected| !is_same_file(expected, &after)) {
             return Err(changed(path));
         }
@@ -434,8 +432,10 @@ impl StoreWriter for LocalStore {
         to: &[u8],
         condition: &Precondition,
     ) -> Result<Fingerprint> {
-        let (source, target) = (self.target(from)?, self.target(to)?);
-        let (expected, condition) = (expected.clone(), condition.clone());
+        let source = self.target(from)?;
+        let target = self.target(to)?;
+        let expected = expected.clone();
+        let condition = condition.clone();
         let rename = move |store: &LocalStore| {
             let _alone = store.publishing.lock();
             if present(&store.root, &source)?.as_ref() != Some(&expected) {
@@ -476,7 +476,8 @@ impl StoreWriter for LocalStore {
     }
 
     async fn rename_directory(&self, from: &[u8], to: &[u8]) -> Result<bool> {
-        let (source, target) = (self.directory(from)?, self.directory(to)?);
+        let source = self.directory(from)?;
+        let target = self.directory(to)?;
         let rename = move |store: &LocalStore| {
             check_rename(&store.root, &source, &target)?;
             match remove_uploads(&store.root, &target) {

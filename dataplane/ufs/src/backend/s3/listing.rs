@@ -102,16 +102,21 @@ impl Tag {
 /// Reads the response to a request of that version. A store that knows only the first answers the
 /// second with [`BadAnswer::OtherVersion`].
 pub(crate) fn read(version: Version, document: &[u8]) -> Result<Listing, BadAnswer> {
-    let (mut page, mut prefix) = (Page::default(), String::new());
-    let (mut truncated, mut encoded) = (false, false);
-    let (mut has_marker, mut has_count, mut next_marker) = (false, false, None);
+    let mut page = Page::default();
+    let mut prefix = String::new();
+    let mut truncated = false;
+    let mut encoded = false;
+    let mut has_marker = false;
+    let mut has_count = false;
+    let mut next_marker = None;
     let blank = || Object {
         key: Bytes::new(),
         fingerprint: Fingerprint::default(),
         mtime_ns: 0,
         access: None,
     };
-    let (mut object, mut archived) = (blank(), Vec::new());
+    let mut object = blank();
+    let mut archived = Vec::new();
     let mut generations = Vec::new();
     let root = walk(document, Tag::of, |path, text| {
         match path {

@@ -303,10 +303,12 @@ mod tests {
 
     #[test]
     fn the_signature_covers_the_checksum_of_a_body_or_else_the_body() {
-        let (signer, credential) = (Signer::new("r", "h", false), Arc::default());
+        let signer = Signer::new("r", "h", false);
+        let credential = Arc::default();
         let sign = |checksum: Option<&str>, body: &[u8]| {
             let checksum = checksum.map(|checksum| (CONTENT_MD5, checksum.parse().unwrap()));
-            let (mut headers, now) = (checksum.into_iter().collect(), Timestamp::UNIX_EPOCH);
+            let mut headers = checksum.into_iter().collect();
+            let now = Timestamp::UNIX_EPOCH;
             signer
                 .sign(&mut headers, &credential, "PUT", "/", "", Some(body), now)
                 .unwrap();
@@ -328,7 +330,8 @@ mod tests {
             })
         };
         let signer = Signer::new("r", "h", true);
-        let (one, two) = (credential("one"), credential("two"));
+        let one = credential("one");
+        let two = credential("two");
         let sign = |credential, now: &str| {
             let mut headers = HeaderMap::new();
             signer

@@ -145,7 +145,8 @@ impl Pages for Fake {
 /// Everything that is given out, sorted, and the number of requests.
 fn run(fake: Fake, most: usize) -> (Vec<String>, usize) {
     let fake = Arc::new(fake);
-    let (prefix, pages) = (fake.prefix.len(), fake.clone());
+    let prefix = fake.prefix.len();
+    let pages = fake.clone();
     let listing = list(pages, prefix, most, "test".to_owned());
     let pages: Vec<Result<Page>> = futures::executor::block_on(listing.collect());
     let mut given = Vec::new();
@@ -209,7 +210,8 @@ proptest! {
 /// the same time: the time it takes, in request times.
 fn rounds(fake: &Fake, most: usize) -> (usize, usize) {
     let mut plan = Plan::new(fake.prefix.len(), most);
-    let (mut rounds, mut requests) = (0, 0);
+    let mut rounds = 0;
+    let mut requests = 0;
     while !plan.finished() {
         let asks: Vec<ListRequest> = std::iter::from_fn(|| plan.next_request()).collect();
         assert!(!asks.is_empty() && asks.len() <= most);

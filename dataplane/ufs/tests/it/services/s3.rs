@@ -31,7 +31,8 @@ const TAGS: Answer = (
 async fn edits_and_copies_keep_properties() {
     let server = Server::start().await;
     let store = server.open("s3://b", "anonymous=true storage_class=ONEZONE_IA");
-    let (writer, old) = (store.writer().unwrap(), Precondition::Version(version(3)));
+    let writer = store.writer().unwrap();
+    let old = Precondition::Version(version(3));
     let script = [
         ("HEAD /b/t.csv", OBJECT),
         ("GET /b/t.csv?tagging", TAGS),
@@ -161,10 +162,8 @@ async fn a_new_object_has_the_options_a_type_and_a_checksum_even_if_it_is_empty(
 async fn a_retry_spares_what_another_program_has_stored_meanwhile() {
     let server = Server::start().await;
     let store = server.open("s3://b", "anonymous=true");
-    let (old, newer) = (
-        ("HEAD", (200, "etag: \"e\"|content-length: 3", "")),
-        ("HEAD", (200, "etag: \"other\"|content-length: 3", "")),
-    );
+    let old = ("HEAD", (200, "etag: \"e\"|content-length: 3", ""));
+    let newer = ("HEAD", (200, "etag: \"other\"|content-length: 3", ""));
     let writer = store.writer().unwrap();
     let script = [old, ("DELETE", (500, "", "")), newer, newer, newer];
     let (deleted, seen) = server
@@ -349,7 +348,8 @@ async fn a_refusal_that_interrupts_an_upload_is_reported_as_such() {
             socket.write_all(refusal).unwrap();
         }
     });
-    let (writer, content) = (store.writer().unwrap(), Bytes::from(vec![0; 8 << 20]));
+    let writer = store.writer().unwrap();
+    let content = Bytes::from(vec![0; 8 << 20]);
     for _ in 0..ROUNDS {
         let error = writer
             .upload_part(&upload(), 1, content.clone().into())
@@ -363,7 +363,8 @@ async fn a_refusal_that_interrupts_an_upload_is_reported_as_such() {
 #[tokio::test]
 async fn an_unchecked_part_gets_a_checksum_once_the_store_has_demanded_one() {
     const DEMANDED: Answer = (400, "", "<Error><Code>InvalidRequest</Code></Error>");
-    let (server, upload) = (Server::start().await, upload());
+    let server = Server::start().await;
+    let upload = upload();
     let store = server.open("s3://b", "anonymous=true");
     let steps: [&[(Answer, bool)]; 3] = [
         &[(STORED, false)],
@@ -390,7 +391,8 @@ async fn an_unchecked_part_gets_a_checksum_once_the_store_has_demanded_one() {
 
 #[tokio::test]
 async fn the_deletion_of_any_version_needs_a_head_only_after_a_refusal() {
-    let (server, other) = (Server::start().await, version(4));
+    let server = Server::start().await;
+    let other = version(4);
     let store = server.open("s3://b", "anonymous=true");
     let delete = || store.writer().unwrap().delete(b"k", Deletion::Any(&other));
     let (deleted, requests) = server

@@ -48,7 +48,8 @@ impl Server {
             .await
             .expect("a port is free");
         let endpoint = format!("http://{}", listener.local_addr().expect("it is bound"));
-        let (state, mut tasks) = (Arc::<Mutex<State>>::default(), JoinSet::new());
+        let state = Arc::<Mutex<State>>::default();
+        let mut tasks = JoinSet::new();
         let shared = state.clone();
         tasks.spawn(async move {
             let mut connections = JoinSet::new();

@@ -23,7 +23,8 @@ fn listing() -> Listing {
 
 #[test]
 fn a_directory_that_came_with_an_answer_gives_way_to_later_changes_only() {
-    let (dir, now) = ([MetadataChange::Inode(Ino(1))], Instant::now());
+    let dir = [MetadataChange::Inode(Ino(1))];
+    let now = Instant::now();
     // The answer reflects index 7. Another change is reported before or after it.
     for (other, stays) in [(7, true), (8, false), (UNKNOWN_INDEX, false)] {
         for is_before in [true, false] {
@@ -79,7 +80,8 @@ fn a_published_name_gives_way_to_later_changes_only() {
 
 #[test]
 fn a_smaller_limit_counts_at_once() {
-    let (cache, now) = (cache(), Instant::now());
+    let cache = cache();
+    let now = Instant::now();
     let fill = || {
         for ino in 1..20_000 {
             let mark = cache.mark();
@@ -98,7 +100,8 @@ fn a_smaller_limit_counts_at_once() {
 
 #[test]
 fn answers_end_with_their_lease() {
-    let (cache, now) = (cache(), Instant::now());
+    let cache = cache();
+    let now = Instant::now();
     let kept = cache.put_lookup(
         cache.mark(),
         (Ino(1), &name("a")),
@@ -128,7 +131,8 @@ fn answers_end_with_their_lease() {
 
 #[test]
 fn an_answer_older_than_a_change_is_not_kept() {
-    let (cache, now) = (cache(), Instant::now());
+    let cache = cache();
+    let now = Instant::now();
     let mark = cache.mark();
     cache.invalidate(&[
         MetadataChange::Entry(Ino(1), name("a")),
@@ -154,7 +158,8 @@ fn an_answer_older_than_a_change_is_not_kept() {
 
 #[test]
 fn a_listing_answers_lookups_also_negative_until_one_of_its_names_or_inodes_changes() {
-    let (cache, now) = (cache(), Instant::now());
+    let cache = cache();
+    let now = Instant::now();
     cache.put_listing(cache.mark(), listing(), LEASE, now);
     let found = |n| {
         cache
@@ -176,7 +181,8 @@ fn a_listing_answers_lookups_also_negative_until_one_of_its_names_or_inodes_chan
 
 #[test]
 fn an_unchanged_listing_keeps_its_identity_and_a_changed_one_loses_its_lease() {
-    let (cache, now) = (cache(), Instant::now());
+    let cache = cache();
+    let now = Instant::now();
     let first = cache.put_listing(cache.mark(), listing(), LEASE, now).value;
     let again = cache
         .put_listing(cache.mark(), listing(), LEASE, now + LEASE)
@@ -189,7 +195,8 @@ fn an_unchanged_listing_keeps_its_identity_and_a_changed_one_loses_its_lease() {
 
 #[test]
 fn nothing_is_kept_while_nobody_watches() {
-    let (cache, now) = (cache(), Instant::now());
+    let cache = cache();
+    let now = Instant::now();
     cache.put_attr(cache.mark(), attr_of(2), LEASE, now);
     let mark = cache.mark();
     cache.unwatched();
@@ -205,8 +212,10 @@ fn nothing_is_kept_while_nobody_watches() {
 
 #[test]
 fn what_is_unconfirmed_is_known_until_it_turns_out_wrong() {
-    let (cache, now) = (cache(), Instant::now());
-    let (a, c) = (name("a"), name("c"));
+    let cache = cache();
+    let now = Instant::now();
+    let a = name("a");
+    let c = name("c");
     cache.put_listing(cache.mark(), listing(), LEASE, now);
     cache.unwatched();
     let leased = |name| cache.lookup(Ino(1), name, Trust::Leased(now));
@@ -230,7 +239,8 @@ fn what_is_unconfirmed_is_known_until_it_turns_out_wrong() {
 
 #[test]
 fn what_must_always_be_fresh_is_never_known() {
-    let (cache, now) = (cache(), Instant::now());
+    let cache = cache();
+    let now = Instant::now();
     let a = name("a");
     let zero = Duration::ZERO;
     cache.put_lookup(cache.mark(), (Ino(1), &a), Some(attr_of(2)), zero, now);
@@ -240,7 +250,8 @@ fn what_must_always_be_fresh_is_never_known() {
 
 #[test]
 fn it_stays_within_its_bytes() {
-    let (cache, now) = (cache(), Instant::now());
+    let cache = cache();
+    let now = Instant::now();
     for ino in 0..100_000 {
         cache.put_attr(cache.mark(), attr_of(ino), LEASE, now);
         cache.put_lookup(cache.mark(), (Ino(ino), &name("x")), None, LEASE, now);
@@ -251,7 +262,9 @@ fn it_stays_within_its_bytes() {
 
 #[test]
 fn other_names_stay_absent_when_one_changes() {
-    let (cache, now, dir) = (cache(), Instant::now(), Ino(1));
+    let cache = cache();
+    let now = Instant::now();
+    let dir = Ino(1);
     let listing = Listing::new(attr_of(1), dir, [(name("old"), attr_of(2))]);
     cache.put_listing(cache.mark(), listing, LEASE, now);
     for new in ["a", "b"] {
@@ -272,7 +285,8 @@ fn other_names_stay_absent_when_one_changes() {
 
 #[test]
 fn a_long_listing_is_dropped_only_for_its_own_inodes() {
-    let (cache, now) = (cache(), Instant::now());
+    let cache = cache();
+    let now = Instant::now();
     let is_kept = |first: u64, changed| {
         let entry = |n: u64| {
             (
@@ -291,7 +305,8 @@ fn a_long_listing_is_dropped_only_for_its_own_inodes() {
 
 #[test]
 fn file_references_use_the_room_of_other_answers_until_those_need_it() {
-    let (cache, now) = (cache(), Instant::now());
+    let cache = cache();
+    let now = Instant::now();
     for ino in (0..10_000).map(Ino) {
         let id = forebay_types::FileId {
             ino,

@@ -32,10 +32,8 @@ impl Change {
                 mtime_ns,
                 size,
             } => {
-                let (ino, mtime_ns) = (
-                    Ino(before.ino.0.wrapping_add_signed(ino)),
-                    before.mtime_ns.wrapping_add(mtime_ns),
-                );
+                let ino = Ino(before.ino.0.wrapping_add_signed(ino));
+                let mtime_ns = before.mtime_ns.wrapping_add(mtime_ns);
                 Attr {
                     ino,
                     serial: ino,

@@ -142,10 +142,8 @@ impl Listing {
     /// The entries from a position on.
     pub fn entries(&self, mut position: usize) -> impl Iterator<Item = Result<Listed>> {
         let skipped = self.added.partition_point(|(at, _)| *at < position);
-        let (mut added, mut names) = (
-            self.added[skipped..].iter().peekable(),
-            self.names.entries(position - skipped),
-        );
+        let mut added = self.added[skipped..].iter().peekable();
+        let mut names = self.names.entries(position - skipped);
         from_fn(move || {
             let next = added
                 .next_if(|(at, _)| *at == position)

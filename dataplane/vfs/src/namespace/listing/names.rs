@@ -134,7 +134,8 @@ impl Names {
         self.file = Some(spill.file.clone());
         while self.spilled + 1 < self.blocks.len() {
             let end = (self.spilled + WRITTEN).min(self.blocks.len() - 1);
-            let (mut bytes, mut places) = (Vec::new(), Vec::new());
+            let mut bytes = Vec::new();
+            let mut places = Vec::new();
             for block in &self.blocks[self.spilled..end] {
                 if let Place::Memory(block) = &block.place {
                     places.push(Place::File {

@@ -75,11 +75,9 @@ impl Spills {
 
 impl Spill {
     pub(super) async fn append(&mut self, bytes: Vec<u8>) -> Result<()> {
-        let (file, start, end) = (
-            self.file.clone(),
-            self.length,
-            self.length + bytes.len() as u64,
-        );
+        let file = self.file.clone();
+        let start = self.length;
+        let end = self.length + bytes.len() as u64;
         if let Some(worker) = &self.worker {
             worker
                 .reserve(

@@ -131,7 +131,8 @@ impl Objects {
     /// Removes a file, or with a final `/` a directory as soon as it is empty. Directories below `top` that existed only for
     /// it end, too. Succeeds if there is no such thing.
     pub async fn remove(&self, path: &str, top: &str) -> Result<()> {
-        let (path, top) = (bytes(path), bytes(top));
+        let path = bytes(path);
+        let top = bytes(top);
         let request = v1::RemoveKeyRequest { path, top };
         let removed = self.call("remove", request, |mut keys, request| async move {
             keys.remove(request).await
@@ -191,7 +192,8 @@ impl Objects {
 
     /// The incomplete uploads below a directory whose paths continue with `prefix`.
     pub async fn uploads(&self, dir: &str, prefix: &str) -> Result<Vec<Upload>> {
-        let (path, prefix) = (bytes(dir), bytes(prefix));
+        let path = bytes(dir);
+        let prefix = bytes(prefix);
         let request = v1::ListUploadsRequest { path, prefix };
         let listed = self.call("list uploads", request, |mut keys, it| async move {
             keys.list_uploads(it).await
@@ -201,7 +203,8 @@ impl Objects {
 }
 
 fn name(path: &str, upload: &str) -> UploadName {
-    let (path, upload) = (bytes(path), upload.to_owned());
+    let path = bytes(path);
+    let upload = upload.to_owned();
     UploadName { path, upload }
 }
 

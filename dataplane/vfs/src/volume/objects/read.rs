@@ -163,7 +163,8 @@ impl Objects {
     }
 
     async fn try_look_up(&self, path: &str, with_headers: bool) -> Result<Option<Object>> {
-        let (vfs, namespace) = (self.volume.vfs(), self.volume.namespace());
+        let vfs = self.volume.vfs();
+        let namespace = self.volume.namespace();
         let Some(attr) = vfs.find(Ino::ROOT, path.as_bytes()).await? else {
             return Ok(None);
         };

@@ -134,7 +134,8 @@ impl Quotas {
 
     /// Starts a count if the figures for a key are missing or expired. Expired ones stay in use meanwhile.
     fn count_if_due(&self, mount: MountId, key: &Bytes) -> Option<JoinHandle<()>> {
-        let (mut ledger, now) = (self.of(mount), Instant::now());
+        let mut ledger = self.of(mount);
+        let now = Instant::now();
         match ledger.due(key) {
             Some(due) if now < due => return None,
             Some(_) => ledger.postpone(key, now + COUNT_TIMEOUT),
@@ -145,7 +146,8 @@ impl Quotas {
 
     /// Updates the figures for a key, or only for the quotas in `recount`. The task ends within [`COUNT_TIMEOUT`].
     fn count(&self, mount: MountId, key: &Bytes, recount: Vec<Bytes>) -> JoinHandle<()> {
-        let (quotas, key) = (self.clone(), key.clone());
+        let quotas = self.clone();
+        let key = key.clone();
         tokio::spawn(async move {
             let is_complete = recount.is_empty();
             let is_first = quotas.of(mount).due(&key).is_none();

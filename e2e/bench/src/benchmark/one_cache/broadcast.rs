@@ -35,15 +35,14 @@ pub(in crate::benchmark) fn run(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Re
         sent,
     )];
     for killed in [0, SIMULATED / 20] {
-        let (model, size) = (tree_model::simulate(SIMULATED, killed), tree_model::EXTENTS);
+        let model = tree_model::simulate(SIMULATED, killed);
+        let size = tree_model::EXTENTS;
         let case = format!("{size} GiB to {SIMULATED} simulated workers, {killed} killed");
         cases.push((case, model.transfers, model.sent));
     }
     let rows = cases.into_iter().flat_map(|(case, transfers, sent)| {
-        let (time, store) = (
-            format!("{case}, against one transfer"),
-            format!("{case}: sent by the store"),
-        );
+        let time = format!("{case}, against one transfer");
+        let store = format!("{case}: sent by the store");
         [
             Row::bound("broadcast", &time, Unit::Times, transfers, 3.0),
             Row::bound("broadcast", &store, Unit::Percent, 100.0 * sent, 105.0),

@@ -5,7 +5,8 @@ use crate::benchmark::{Row, Scale, table::Unit};
 use rand::{SeedableRng, rngs::StdRng, seq::SliceRandom};
 
 pub(in crate::benchmark) fn run(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>> {
-    let (count, large) = (scale.files / 5, scale.large / 64);
+    let count = scale.files / 5;
+    let large = scale.large / 64;
     let small = |count| (count, scale.file_size);
     let mixed = [small(2 * count), (512, large / 16), (32, large)];
     let datasets: [(&str, &[Part]); 5] = [
@@ -15,7 +16,8 @@ pub(in crate::benchmark) fn run(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Re
         ("few large", &[(128, large)]),
         ("mixed", &mixed),
     ];
-    let (mut rows, mut guessed) = (Vec::new(), 0.0_f64);
+    let mut rows = Vec::new();
+    let mut guessed = 0.0_f64;
     for (fill, target, what) in [(2.0, 43.0, "twice"), (0.75, 95.0, "75 % of")] {
         for (name, parts) in datasets {
             let files: u64 = parts.iter().map(|(count, _)| count).sum();

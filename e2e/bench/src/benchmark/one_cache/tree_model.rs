@@ -63,7 +63,8 @@ pub(super) fn simulate(count: usize, killed: usize) -> Outcome {
         workers[victim].dies_at =
             random.random_range(1..if n == 0 { EXTENT_PAGES } else { 2 * PAGES });
     }
-    let (mut tick, mut sent) = (0, 0);
+    let mut tick = 0;
+    let mut sent = 0;
     while workers
         .iter()
         .any(|it| it.pages < PAGES && it.dies_at > tick)
@@ -84,7 +85,8 @@ pub(super) fn simulate(count: usize, killed: usize) -> Outcome {
 
 /// Who gets a page from each worker in this tick, and last from the store.
 fn receivers(workers: &[Worker], trees: &[Vec<Vec<usize>>], tick: usize) -> Vec<Option<usize>> {
-    let (store, is_alive) = (workers.len(), |it: &usize| workers[*it].dies_at > tick);
+    let store = workers.len();
+    let is_alive = |it: &usize| workers[*it].dies_at > tick;
     let source =
         |worker: usize, extent: usize| trees[extent][worker].iter().copied().find(is_alive);
     let mut receivers = vec![None; store + 1];
@@ -118,7 +120,8 @@ mod tests {
 
     #[test]
     fn a_lone_worker_takes_one_transfer_and_a_tree_two() {
-        let (lone, tree) = (simulate(1, 0), simulate(31, 0));
+        let lone = simulate(1, 0);
+        let tree = simulate(31, 0);
         assert_eq!((lone.transfers, lone.sent, tree.sent), (1.0, 1.0, 1.0));
         assert!((1.5..2.1).contains(&tree.transfers), "{tree:?}");
     }

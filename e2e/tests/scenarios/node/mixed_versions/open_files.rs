@@ -20,7 +20,8 @@ impl User {
     /// The under store has `large` and `mapped` with the plain [`content`], and the `small` files with their names in them.
     fn start(node: &Node, dir: &'static str, small: &[&'static str]) -> User {
         for name in ["large", "mapped"] {
-            let (key, bytes) = (format!("x/{dir}/{name}"), bytes::Bytes::from(content("")));
+            let key = format!("x/{dir}/{name}");
+            let bytes = bytes::Bytes::from(content(""));
             node.world.store.put(BUCKET, &key, bytes.into()).unwrap();
         }
         for name in small {
@@ -31,7 +32,8 @@ impl User {
             ONE_COPY => ("back", &[("copies", "1")]),
             mode => (mode, &[]),
         };
-        let (path, secret) = (format!("/ns/{dir}"), &node.world.credentials.secret_key);
+        let path = format!("/ns/{dir}");
+        let secret = &node.world.credentials.secret_key;
         node.mount_with(&path, &format!("x/{dir}"), secret, mode, options)
             .unwrap();
         let volume = Volume {

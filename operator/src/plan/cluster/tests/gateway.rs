@@ -48,7 +48,8 @@ fn a_gateway_adds_objects_and_restarts_nothing() {
 fn a_gateway_runs_beside_each_worker_without_root_or_credentials() {
     let case = case(&json!({"resources": {"limits": {"memory": "4Gi"}}}));
     let pod = |name| object(&case, "DaemonSet", name)["spec"]["template"]["spec"].clone();
-    let (gateway, worker) = (pod("demo-gateway-gpu"), pod("demo-worker-gpu"));
+    let gateway = pod("demo-gateway-gpu");
+    let worker = pod("demo-worker-gpu");
     for field in ["nodeSelector", "tolerations", "securityContext"] {
         assert_eq!(gateway[field], worker[field], "{field}");
     }

@@ -29,7 +29,8 @@ fn lose(mut case: Case, disks: &[Disk]) -> Case {
 }
 
 fn fail(case: &mut Case) {
-    let (task, error) = (case.plan().task.unwrap(), Some("no answer".to_owned()));
+    let task = case.plan().task.unwrap();
+    let error = Some("no answer".to_owned());
     case.tasks.ended = Some(Ended {
         task,
         at: case.now,

@@ -499,7 +499,8 @@ fn workers_do_not_get_directories_that_are_not_allowed() {
         ..Case::default()
     };
     let names = |plan: &Plan| -> Vec<String> {
-        let (apply, keep) = (super::names(plan.apply.as_ref().unwrap()), &plan.keep);
+        let apply = super::names(plan.apply.as_ref().unwrap());
+        let keep = &plan.keep;
         let names = apply.iter().map(|(kind, name)| format!("{kind} {name}"));
         let kept = keep.iter().map(|(kind, name)| format!("={kind} {name}"));
         let all = names.chain(kept).filter(|name| name.contains("-worker-"));

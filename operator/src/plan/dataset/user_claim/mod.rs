@@ -201,7 +201,8 @@ pub fn problem(volume: &PersistentVolume, problems: &[Problem]) -> Option<Note> 
 /// Plans a claim of the Dataset `of`.
 pub fn plan(observed: &Observed<'_>, of: &Key) -> Plan {
     let claim = observed.claim;
-    let (key, uid) = (Key::of(claim), uid(claim));
+    let key = Key::of(claim);
+    let uid = uid(claim);
     let spec = claim.spec.clone().unwrap_or_default();
     if claim.metadata.deletion_timestamp.is_some() {
         return Plan::default();
