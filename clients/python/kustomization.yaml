@@ -22,6 +22,7 @@ configMapGenerator:
   - src/forebay/position.py
   - src/forebay/sampler.py
   - src/forebay/sender.py
+  - src/forebay/skipping.py
 - name: forebay-python-gateway
   files:
   - src/forebay/gateway/__init__.py
