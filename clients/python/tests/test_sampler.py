@@ -68,6 +68,30 @@ def test_batches_are_kept_and_counted_in_files(mount):
     assert [*first, *epoch] == batches
 
 
+@pytest.mark.parametrize(("samples", "hints_per_file"), [(1, 1), (8, 8), (16, 0), (100, 0)])
+def test_files_with_many_samples_get_no_hints(mount, samples, hints_per_file):
+    paths = [path for path in PATHS[:5] for _ in range(samples)]
+    order = random.Random(0).sample(range(len(paths)), len(paths))
+    assert list(PrefetchSampler(order, paths)) == order
+    join_threads()
+    assert sorted(mount.hinted) == sorted([*range(5)] * hints_per_file)
+
+
+def test_a_file_among_shards_is_hinted_before_its_turn(mount):
+    paths = [*[PATHS[0]] * 100, PATHS[1], *[PATHS[2]] * 100]
+    epoch = iter(PrefetchSampler(itertools.count(), paths, ahead=40))
+    assert list(itertools.islice(epoch, 80)) == [*range(80)]
+    join_threads()
+    assert mount.hinted == [1]
+
+
+@pytest.mark.parametrize("keys", ["abcdefghij", range(0, 30, 3)])
+def test_a_mapping_may_have_any_keys(mount, keys):
+    assert list(PrefetchSampler(keys, dict(zip(keys, PATHS, strict=False)))) == [*keys]
+    join_threads()
+    assert mount.hinted == [*range(10)]
+
+
 class Shuffled:
     epoch = 0
 
@@ -168,7 +192,7 @@ def test_a_process_exits_while_a_hint_hangs_and_never_imports_torch(tmp_path):
     program = """
 import threading, forebay
 forebay.hints.ahead = lambda *_, **__: threading.Event().wait()
-epoch = iter(forebay.PrefetchSampler(range(999), ["file"] * 999))
+epoch = iter(forebay.PrefetchSampler(range(999), [f"file{n}" for n in range(999)]))
 print(next(epoch), threading.active_count())
 """
     output = subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, timeout=30)

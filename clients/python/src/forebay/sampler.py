@@ -4,6 +4,7 @@ import itertools
 import os
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Sized
+from contextlib import suppress
 from typing import Any, cast
 
 from .claims import StrPath
@@ -11,12 +12,17 @@ from .position import Position, StatefulIterator, position_of
 from .sender import MAX_AHEAD, Sender
 from .skipping import callers, skipping_call
 
+# A file is a shard if two indices at this distance name it. Closer ones are usually variants of one
+# sample, such as the captions of an image, and each of them reads the whole file.
+_SHARD_DISTANCE = 8
+
 
 class PrefetchSampler[T]:
     """Yields what `sampler` yields, and has the files loaded `ahead` files before their turn.
 
     `paths[index]` is the file of an index, as a local path or a `forebay://` URL. A sampler that
-    yields lists is a batch sampler. `storage_options` are those of `forebay.ahead`.
+    yields lists is a batch sampler. `storage_options` are those of `forebay.ahead`. Shards, which
+    hold many consecutive samples, are not loaded, because a hint loads the whole file.
 
     If `sampler` or its iterator has `state_dict` and `load_state_dict`, so has this sampler or its
     iterator. Their state resumes after the last item that was yielded.
@@ -82,7 +88,7 @@ class PrefetchSampler[T]:
         # Drawn from the sampler and not yielded yet, each with its number of files.
         window: deque[tuple[T, int]] = deque()
         files = 0
-        unsent: list[str] = []
+        unsent: list[Any] = []
         skipping = skipping_call()
         try:
             for item in items:
@@ -90,19 +96,19 @@ class PrefetchSampler[T]:
                     yield item
                     continue
                 skipping = None
-                paths = self._paths_of(item)
-                window.append((item, len(paths)))
-                files += len(paths)
-                unsent += paths
+                indices = item if isinstance(item, list) else [item]
+                window.append((item, len(indices)))
+                files += len(indices)
+                unsent += indices
                 # A request for each file would cost more than the reader gains.
                 if 4 * len(unsent) >= self.ahead:
-                    sender.send(unsent)
+                    sender.send(self._files_to_load(unsent))
                     unsent.clear()
                 while window and files - window[0][1] >= self.ahead:
                     due, count = window.popleft()
                     files -= count
                     yield due
-            sender.send(unsent)
+            sender.send(self._files_to_load(unsent))
             for due, _ in window:
                 yield due
         except BaseException:
@@ -110,9 +116,18 @@ class PrefetchSampler[T]:
             sender.cancel()
             raise
 
-    def _paths_of(self, item: Any) -> list[str]:
-        indices = item if isinstance(item, list) else [item]
-        return [os.fspath(self.paths[index]) for index in indices]
+    def _files_to_load(self, indices: list[Any]) -> list[str]:
+        files = ((index, os.fspath(self.paths[index])) for index in indices)
+        return [path for index, path in files if not self._is_shard(index, path)]
+
+    def _is_shard(self, index: Any, path: str) -> bool:
+        """Does not count the indices of each file, because `paths` may be huge and lazy."""
+        # The keys of a mapping need not be numbers, or consecutive.
+        with suppress(TypeError, KeyError):
+            for other in index - _SHARD_DISTANCE, index + _SHARD_DISTANCE:
+                if 0 <= other < len(self.paths) and os.fspath(self.paths[other]) == path:
+                    return True
+        return False
 
 
 def _drain[T](iterator: Iterator[T]) -> Iterator[T]:
