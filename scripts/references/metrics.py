@@ -57,6 +57,7 @@ SECTIONS = [
         [
             "dataplane/master/src/metrics.rs",
             "dataplane/namespace/src/metrics/mod.rs",
+            "dataplane/namespace/src/metrics/ahead.rs",
             "dataplane/namespace/src/metrics/events.rs",
         ],
     ),

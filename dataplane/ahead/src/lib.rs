@@ -9,7 +9,7 @@
 //! | [`files`] | the opens of a volume or gateway | the FUSE host or the gateway |
 //! | [`directories`] | listings and lookups | the leader, for the store; its clients, for the leader |
 //!
-//! Each rule of a planner is a [`Guess`]. All rules work in the same way:
+//! Each rule of a planner is a [`Guess`] or a [`directories::Rule`]. All rules work in the same way:
 //!
 //! 1. **The reader proves the pattern first.** A random reader pays for little more than its own bytes.
 //! 2. **The window grows with its use.** So a reader that stops leaves about as much unread as it has read.
@@ -19,8 +19,8 @@
 //! out what is cached or under way, and let waiting readers go first. A guess changes only when bytes arrive, never which.
 //!
 //! A guess must pay. A [`Ledger`] counts what each has fetched and how much of that was used, for the metrics
-//! `forebay_worker_ahead_*`. `tests/replay.rs` replays the reads of real programs, with and without each guess. To add a
-//! guess, record a program that needs it (`docs/internals/reading.md`).
+//! `forebay_worker_ahead_*`, and the leader counts listings in `forebay_master_ahead_*`. The tests replay real programs, with
+//! and without each guess. To add a guess, record a program that needs it (`docs/internals/reading.md`).
 
 pub mod bytes;
 pub mod directories;

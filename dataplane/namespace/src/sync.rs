@@ -27,6 +27,7 @@ use crate::{
     ports::Journal,
 };
 use comparisons::PAGE;
+use forebay_ahead::directories::Rule;
 use forebay_concurrency::Locks;
 use forebay_meta::{Command, DirState, Meta};
 use forebay_service::Shutdown;
@@ -179,6 +180,7 @@ impl Sync {
     /// Brings a directory up to date as its mount's policy demands, so that it can be read. Returns how long the
     /// answer may be cached.
     pub async fn directory(&self, dir: Ino) -> Result<Duration> {
+        self.context.metrics.ahead.asked(dir);
         self.freeze(dir).await?;
         let state = self.context.dir_state(dir)?;
         match self.freshness(dir, &state)? {
@@ -211,6 +213,7 @@ impl Sync {
 
     /// How long all of a directory may be cached; `None` if the under store must be asked first.
     pub(crate) fn directory_now(&self, dir: Ino) -> Result<Option<Duration>> {
+        self.context.metrics.ahead.asked(dir);
         Ok(self.freshness(dir, &self.context.dir_state(dir)?)?.lease())
     }
 
@@ -258,9 +261,13 @@ impl Sync {
             .context
             .dir_state(dir)
             .is_ok_and(|state| self.known_failure(dir, &state).is_none());
+        let is_new = !self.listings.is_attempted(dir);
         let attempt = (running.is_none() && may_succeed)
             .then(|| self.list_if_short(dir))
             .flatten();
+        if is_new && attempt.is_some() {
+            self.context.metrics.ahead.listed(dir, Rule::InOrder);
+        }
         async move {
             match (running, attempt) {
                 (Some(running), _) => running.result().await.map(drop),
@@ -273,6 +280,7 @@ impl Sync {
     /// How long an answer about a name may be cached; `None` if the under store must be asked first.
     pub(crate) fn name_now(&self, dir: Ino, name: &Name) -> Result<Option<Duration>> {
         self.renewals.plans.lock().count_lookup(dir);
+        self.context.metrics.ahead.asked(dir);
         let state = self.context.dir_state(dir)?;
         match self.freshness(dir, &state)? {
             Freshness::Fresh(lease) => Ok(Some(lease)),

@@ -15,7 +15,7 @@ use std::ops::Range;
 const TIER_SHARE: u64 = 2;
 /// Bytes that count as the header of any model, with what the kernel reads ahead of it.
 pub const MIN_HEADER: u64 = 2 << 20;
-/// The same for GGUF, whose header has the vocabulary and does not state its length.
+/// Bytes that count as the header of a GGUF file, which has the vocabulary and does not state its length.
 const GGUF_HEADER: u64 = 32 << 20;
 /// Longest header that safetensors allows, in bytes.
 const MAX_SAFETENSORS_HEADER: u64 = 100_000_000;

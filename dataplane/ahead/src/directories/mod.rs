@@ -16,6 +16,41 @@ pub mod renewals;
 pub mod siblings;
 pub mod walks;
 
+/// Why the store lists a directory that no client has asked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rule {
+    FirstWalk,
+    Siblings,
+    Walks,
+    Refresh,
+    Renewals,
+    /// The planner of files wants the next ones of a tree.
+    InOrder,
+}
+
+impl Rule {
+    pub const ALL: [Rule; 6] = [
+        Rule::FirstWalk,
+        Rule::Siblings,
+        Rule::Walks,
+        Rule::Refresh,
+        Rule::Renewals,
+        Rule::InOrder,
+    ];
+
+    /// Its label in metrics.
+    pub fn name(self) -> &'static str {
+        match self {
+            Rule::FirstWalk => "first_walk",
+            Rule::Siblings => "siblings",
+            Rule::Walks => "walks",
+            Rule::Refresh => "refresh",
+            Rule::Renewals => "renewals",
+            Rule::InOrder => "in_order",
+        }
+    }
+}
+
 /// Most listings that one question for the next files of a tree causes.
 pub const LISTINGS_FOR_FILES: usize = 64;
 

@@ -42,7 +42,7 @@ pub(super) struct Neighbours {
     spent: u64,
     /// The costs of loaded files; 0 once they were opened.
     loaded: BTreeMap<Ino, u64>,
-    /// The same files, the oldest first.
+    /// The keys of `loaded`, the oldest first.
     order: VecDeque<Ino>,
 }
 

@@ -1,8 +1,12 @@
 //! The metrics of comparisons with under stores.
 
+mod ahead;
 pub(crate) mod events;
 
-use crate::{metrics::events::EventMetrics, pipeline::EntryChanges};
+use crate::{
+    metrics::{ahead::ListedAhead, events::EventMetrics},
+    pipeline::EntryChanges,
+};
 use prometheus_client::{
     encoding::EncodeLabelSet,
     metrics::{counter::Counter, gauge::Gauge, histogram::Histogram},
@@ -17,6 +21,7 @@ pub struct AtPath {
 
 pub struct Metrics {
     pub(crate) events: EventMetrics,
+    pub(crate) ahead: ListedAhead,
     listings: Counter,
     listing_seconds: Histogram,
     pub(crate) listing_failures: Counter,
@@ -36,6 +41,7 @@ impl Default for Metrics {
     fn default() -> Metrics {
         Metrics {
             events: EventMetrics::default(),
+            ahead: ListedAhead::default(),
             listings: Counter::default(),
             listing_seconds: Histogram::new([0.001, 0.005, 0.02, 0.1, 0.5, 2.0, 10.0, 60.0]),
             listing_failures: Counter::default(),
@@ -55,6 +61,7 @@ impl Metrics {
     pub fn register(&self, registry: &mut Registry) {
         self.events.register(registry);
         let r = registry.sub_registry_with_prefix("forebay_master");
+        self.ahead.register(r);
         r.register(
             "listings",
             "Directories listed from under stores",

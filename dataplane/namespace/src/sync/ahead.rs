@@ -1,8 +1,11 @@
 //! Lists directories for a walk, and sends the recursive listings that its [`History`] asks for.
 
-use super::{Asker, Call, Request, Sync, comparisons::PAGE, tables::is_log};
+use super::{Asker, Call, Compared, Request, Sync, comparisons::PAGE, tables::is_log};
 use crate::error::{Result, blocking};
-use forebay_ahead::directories::walks::{FIRST_PAGES, History, MAX_PAGES};
+use forebay_ahead::directories::{
+    Rule,
+    walks::{FIRST_PAGES, History, MAX_PAGES},
+};
 use forebay_types::{
     Ino,
     strict::{Scope, Walker},
@@ -67,7 +70,7 @@ impl Sync {
                 self.list_siblings(first, count, call)?;
             }
             if fits {
-                self.list_tree(top, call).await?;
+                self.list_tree_ahead(top, call).await?;
             }
             let pages = if fits { MAX_PAGES } else { ahead.pages };
             history.lock().tried(top, pages, started.into_std());
@@ -96,7 +99,7 @@ impl Sync {
             self.shutdown.spawn(async move {
                 if sync.fits(dir, FIRST_PAGES).await == Ok(true) {
                     // The walk meets a failure again when it gets there.
-                    let _ = sync.list_tree(dir, call).await;
+                    let _ = sync.list_tree_ahead(dir, call).await;
                     let _ = sync.relist(dir, call).await;
                 }
             });
@@ -123,10 +126,17 @@ impl Sync {
         Ok(!blocking(move || meta.has_more_below(dir, pages * PAGE)).await??)
     }
 
-    async fn list_tree(&self, top: Ino, call: Call) -> Result<()> {
+    async fn list_tree(&self, top: Ino, call: Call) -> Result<Option<Arc<Compared>>> {
         let prefix = self.context.dir_state(top)?.prefix;
-        let listed = self.request(top, Request::Tree(prefix), call);
-        listed.await.map(drop)
+        self.request(top, Request::Tree(prefix), call).await
+    }
+
+    async fn list_tree_ahead(&self, top: Ino, call: Call) -> Result<()> {
+        let compared = self.list_tree(top, call).await?;
+        for dir in compared.iter().flat_map(|it| &it.covered) {
+            self.context.metrics.ahead.listed(*dir, Rule::Walks);
+        }
+        Ok(())
     }
 
     /// As [`Sync::relist`] for a job that goes on with all directories below.

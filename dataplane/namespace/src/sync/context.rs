@@ -51,6 +51,10 @@ impl Context {
         })
     }
 
+    pub(super) fn is_unlisted(&self, dir: Ino) -> bool {
+        self.dir_state(dir).is_ok_and(|it| it.synced_ns.is_none())
+    }
+
     /// The freeze of a directory's mount, if it has one. Fails if its list is lost.
     pub(super) fn freeze(&self, state: &DirState) -> Result<Option<Freeze>> {
         let Some((id, mount)) = state
@@ -88,7 +92,7 @@ impl Context {
         Some(Moments::now(&self.moments, &self.meta, mount))
     }
 
-    /// The same for a comparison in a directory, with the state that the directory has from then on.
+    /// Records the start of a comparison in a directory. Also returns the state that the directory has from then on.
     pub(super) fn begin_in(&self, dir: Ino) -> Result<(Option<Moment>, DirState)> {
         let moment = self.begin(self.dir_state(dir)?.mount);
         Ok((moment, self.dir_state(dir)?))

@@ -6,7 +6,7 @@ use super::{
     freshness::{early, tolerance},
 };
 use crate::{error::Result, single_flight::Join};
-use forebay_ahead::directories::renewals;
+use forebay_ahead::directories::{Rule, renewals};
 use forebay_types::{Ino, SyncPolicy};
 use parking_lot::Mutex;
 use std::time::Duration;
@@ -121,6 +121,7 @@ impl Sync {
                 .list(dir, Join::Any)
                 .result_within(self.context.sync_timeout(&self.context.dir_state(dir)?))
                 .await?;
+            self.context.metrics.ahead.listed(dir, Rule::Renewals);
         }
         Ok(())
     }

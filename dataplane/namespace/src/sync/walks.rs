@@ -2,7 +2,10 @@
 
 use super::{context::Context, listings::Listings};
 use crate::error::{Result, blocking};
-use forebay_ahead::directories::first_walk::{Step, Walk};
+use forebay_ahead::directories::{
+    Rule,
+    first_walk::{Step, Walk},
+};
 use forebay_service::Shutdown;
 use forebay_types::{FileKind, Ino};
 use parking_lot::Mutex;
@@ -61,7 +64,8 @@ impl Walks {
     async fn list(self, step: Step) {
         let Step { dir, pages } = step;
         if pages == 1 {
-            if is_unlisted(&self.context, dir) {
+            if self.context.is_unlisted(dir) {
+                self.context.metrics.ahead.listed(dir, Rule::FirstWalk);
                 // Failures are logged and remembered there.
                 let _ = self.listings.load(dir).await;
             }
@@ -85,16 +89,10 @@ impl Walks {
             let found: Vec<_> = directories.map(|(_, attr)| attr.ino).collect();
             let unlisted = found
                 .iter()
-                .filter(|dir| is_unlisted(&context, **dir))
+                .filter(|dir| context.is_unlisted(**dir))
                 .count();
             Ok((found, unlisted))
         })
         .await?
     }
-}
-
-fn is_unlisted(context: &Context, dir: Ino) -> bool {
-    context
-        .dir_state(dir)
-        .is_ok_and(|state| state.synced_ns.is_none())
 }

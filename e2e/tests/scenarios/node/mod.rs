@@ -14,6 +14,7 @@ pub(crate) mod in_place;
 mod large_writes;
 mod late_requests;
 mod leases;
+mod listed_ahead;
 mod long_outage;
 pub(crate) mod mappings;
 mod mixed_versions;

@@ -7,6 +7,7 @@ use crate::{
     sync::trees::Tree,
 };
 use bytes::Bytes;
+use forebay_ahead::directories::Rule;
 use forebay_types::{Ino, Name};
 use forebay_ufs::{ListPage, PageQuery};
 use futures::{
@@ -36,6 +37,11 @@ impl Begun {
 }
 
 impl Listings {
+    /// Whether a first listing of a directory is under way that is given up if it is long.
+    pub(crate) fn is_attempted(&self, dir: Ino) -> bool {
+        self.attempts.current(&dir).is_some()
+    }
+
     /// Everything below a directory that was never listed, if that is likely to be of use and fits in a page.
     pub(super) async fn tree(&self, dir: Ino) -> Result<Option<(Tree, Arc<Begun>)>> {
         let placed = self.context.meta.attr_within(dir)?;
@@ -90,6 +96,9 @@ impl Listings {
             return Ok(false);
         };
         let load = |dir, _, page| {
+            if self.context.is_unlisted(dir) {
+                self.context.metrics.ahead.listed(dir, Rule::FirstWalk);
+            }
             let listed = self.finish(dir, begun.part(page));
             listed.result().map_ok(|_| true)
         };
@@ -144,7 +153,10 @@ impl Listings {
                 .synchronize(dir, part, true, &Progress::default())
                 .await
             {
-                Ok(changes) => self.record_success(dir, &changes, begun),
+                Ok(changes) => {
+                    self.record_success(dir, &changes, begun);
+                    self.context.metrics.ahead.listed(dir, Rule::Refresh);
+                }
                 Err(error) => tracing::debug!(%dir, %error, "a directory stays due"),
             }
         }
@@ -202,6 +214,7 @@ impl Listings {
                 let Some(child) = self.subdirectory(dir, &prefix, &begun)? else {
                     continue;
                 };
+                self.context.metrics.ahead.listed(child, Rule::Siblings);
                 let (listings, begun) = (self.clone(), begun.clone());
                 drop(self.attempts.join(child, Join::Any, move |progress| {
                     async move {
