@@ -143,7 +143,7 @@ pub(crate) fn uri(_: &mut SchemaGenerator) -> Schema {
     uri_or(None)
 }
 
-/// The same for a mount, which need not have a store.
+/// The schema of the URI of a mount, which need not have a store.
 pub(crate) fn mount_uri(_: &mut SchemaGenerator) -> Schema {
     uri_or(Some(MountSpec::SCRATCH))
 }

@@ -39,7 +39,7 @@ pub enum Action {
     Attach(Volume, PathBuf),
     /// Let the FUSE host end a volume.
     Detach(VolumeId),
-    /// The same, where a FUSE host that cannot be asked is no obstacle.
+    /// Let the FUSE host end a volume, unless it cannot be reached.
     TryDetach(VolumeId),
     /// Take away every mount at the path, used or not.
     Unmount(PathBuf),

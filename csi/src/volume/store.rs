@@ -21,7 +21,7 @@ const UNREADABLE: &str = "unreadable";
 #[derive(Debug)]
 pub struct Store {
     volumes: PathBuf,
-    /// The same as on disk.
+    /// A copy of the records on disk.
     records: Mutex<BTreeMap<VolumeId, Record>>,
     _dir: DataDir,
 }

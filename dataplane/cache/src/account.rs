@@ -124,7 +124,7 @@ pub(crate) struct Accounts {
 #[derive(Default)]
 struct Account {
     cached: AtomicU64,
-    /// The same in whole blocks.
+    /// The cached bytes in whole blocks.
     occupied: AtomicU64,
     outdated: AtomicU64,
     home: AtomicU64,

@@ -88,7 +88,7 @@ impl Disk {
         self.write(0, call).await
     }
 
-    /// The same for a call that writes `bytes`.
+    /// Runs a call that writes `bytes`, inline if that is safe.
     pub async fn write<T: Send + 'static>(
         &self,
         bytes: usize,

@@ -18,7 +18,7 @@ impl Backoff {
         Backoff { first, longest }
     }
 
-    /// The same pauses as an endless sequence, to which a caller can add jitter and an end.
+    /// The pauses as an endless sequence, to which a caller can add jitter and an end.
     pub const fn builder(self) -> ExponentialBuilder {
         ExponentialBuilder::new()
             .with_min_delay(self.first)

@@ -183,7 +183,7 @@ pub struct TopRow {
 pub struct WorkerRow {
     pub name: String,
     pub cluster: String,
-    /// The same as `name`.
+    /// Equal to `name`.
     #[serde(default)]
     pub node: String,
     #[serde(default)]

@@ -3,7 +3,7 @@
 use forebay_types::{Attr, Code, ContentVersion, FileKind, Ino, MountId, Name, SessionId};
 use serde::{Deserialize, Serialize};
 
-/// The same on every replica.
+/// The result of a command, which is equal on every replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
     pub reply: Reply,
@@ -51,7 +51,7 @@ pub struct Invalidated {
 }
 
 impl Outcome {
-    /// The same without variants of earlier versions.
+    /// This outcome without variants of earlier versions.
     pub(crate) fn upgraded(mut self) -> Outcome {
         if let Reply::FormerAttr(ino, kind, size, mtime_ns, mode, uid, gid, version) = self.reply {
             self.reply = Reply::Attr(Attr {

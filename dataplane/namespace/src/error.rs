@@ -26,7 +26,7 @@ impl Error {
         }
     }
 
-    /// The same kind, with what was being done in front.
+    /// This error, with what was being done in front.
     #[must_use]
     pub fn context(self, what: impl std::fmt::Display) -> Error {
         Error {

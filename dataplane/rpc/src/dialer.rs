@@ -75,7 +75,7 @@ impl Dialer {
         self.channel_to(address, false)
     }
 
-    /// The same to a server that a master has named.
+    /// Like [`Dialer::channel`], to a server that a master has named.
     pub fn channel_to_named(&self, address: &Address) -> Channel {
         self.channel_to(address, true)
     }

@@ -17,7 +17,7 @@ impl UploadSigner {
         UploadSigner(hmac::Key::new(hmac::HMAC_SHA256, derived.as_ref()))
     }
 
-    /// The same for the same arguments, so that a listing shows the ID that the client has.
+    /// Equal arguments give equal IDs, so that a listing shows the ID that the client has.
     pub fn sign(&self, path: &[u8], id: &str) -> String {
         let tag = hmac::sign(&self.0, &message(path, id));
         URL_SAFE_NO_PAD.encode([id.as_bytes(), tag.as_ref()].concat())

@@ -133,7 +133,7 @@ impl Authority {
         (1..=Authority::MAX).contains(&value.len()) && value.chars().all(plain)
     }
 
-    /// The same as a regular expression.
+    /// The accepted values as a regular expression.
     pub fn pattern(self) -> String {
         format!("[A-Za-z0-9{}]{{1,{}}}", self.punctuation, Authority::MAX)
     }

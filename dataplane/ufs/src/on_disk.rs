@@ -31,7 +31,7 @@ fn directory(store: &dyn UnderStore) -> Option<&LocalStore> {
     (store as &dyn Any).downcast_ref()
 }
 
-/// The same for the store that gets what is written to a mount.
+/// The directory store that gets what is written to a mount.
 fn primary(store: &dyn UnderStore) -> Option<&LocalStore> {
     directory(store.side(Side::Primary).map_or(store, |side| &**side))
 }

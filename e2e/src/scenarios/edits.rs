@@ -9,7 +9,7 @@ fn dataset(endpoint: &str, path: &str) -> String {
     dataset_of("s3://edits/set", endpoint, path)
 }
 
-/// The same with another store at `/`.
+/// The Dataset with another store at `/`.
 fn dataset_of(uri: &str, endpoint: &str, path: &str) -> String {
     format!(
         r#"

@@ -27,7 +27,7 @@ pub struct Hardware {
     pub link: Option<u64>,
     /// Lines for the configuration of its worker.
     pub settings: String,
-    /// The same for its FUSE host.
+    /// Lines for the configuration of its FUSE host.
     pub host_settings: String,
     /// It has no FUSE host.
     pub is_headless: bool,

@@ -75,7 +75,7 @@ fn original(path: &str) -> &str {
 }
 
 impl Action {
-    /// The same with some of its paths renamed. A write needs none, because its file is moved like any other.
+    /// This action with some of its paths renamed. A write needs none, because its file is moved like any other.
     fn variants(self, renamed: impl Fn(&String) -> String) -> Vec<Action> {
         let pairs = |from: &String, to: &String| {
             [

@@ -94,7 +94,7 @@ impl Quorum {
         self.again.insert(master.id.unwrap(), running);
     }
 
-    /// The same; returns when it has caught up.
+    /// Starts a killed master again, and returns when it has caught up.
     fn restart(&mut self, master: &Member) {
         self.run_again(master);
         let running = self.again.get_mut(&master.id.unwrap()).unwrap();

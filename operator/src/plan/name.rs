@@ -32,7 +32,7 @@ pub const DRIVER: &str = "csi.forebay.io";
 pub const MASTERS_MOST: u32 = 5;
 /// Ports of a master for gRPC, and for `/metrics`, `/healthz` and `/readyz`.
 pub const MASTER_PORTS: [u16; 2] = [7000, 7001];
-/// The same of a worker.
+/// Ports of a worker for gRPC, and for `/metrics`, `/healthz` and `/readyz`.
 pub const WORKER_PORTS: [u16; 2] = [7100, 7101];
 /// Ports of a gateway for S3, and for `/metrics`, `/healthz` and `/readyz`.
 pub const GATEWAY_PORTS: [u16; 2] = [7400, 7401];

@@ -112,7 +112,7 @@ async fn until_pods_are_told(server: &ApiServer) {
     }
 }
 
-/// The same by either way.
+/// Checks the affinities that pods get, which must not depend on the way of admission.
 async fn pods_are_told(server: &ApiServer) {
     server.kubectl(&["create", "namespace", "elsewhere"]);
     until_pods_are_told(server).await;

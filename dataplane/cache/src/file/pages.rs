@@ -124,7 +124,7 @@ impl PageSet {
         full - u64::from(self.mask(last).count_ones()) * PIECE_SIZE + self.bytes_in(last, size)
     }
 
-    /// The same of one page.
+    /// Cached bytes of one page.
     pub(crate) fn bytes_in(&self, page: PageIndex, size: u64) -> u64 {
         let runs = pieces::runs(self.mask(page), page, size);
         runs.map(|run| run.end - run.start).sum()

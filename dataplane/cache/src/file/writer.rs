@@ -38,7 +38,7 @@ pub struct PageWriter {
     failed: bool,
     /// Bytes still reserved on the tier.
     reserved: u64,
-    /// The same within the limit of the tenant.
+    /// Bytes still reserved within the limit of the tenant.
     share: Reservation,
     /// For a file of one page, until that is written.
     announcement: Option<Announcement>,

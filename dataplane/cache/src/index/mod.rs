@@ -142,7 +142,7 @@ impl Index {
         Announcement(Arc::clone(&self.announced))
     }
 
-    /// The same as [`Index::write`], but leaves the write to another announced file if there is one.
+    /// Like [`Index::write`], but leaves the write to another announced file if there is one.
     pub(crate) fn write_announced(&self, mut batch: Batch, own: Announcement) -> Result<(), Error> {
         let mut deferred = self.deferred.lock();
         drop(own);
@@ -168,7 +168,7 @@ impl Index {
         Ok(())
     }
 
-    /// The same for a caller that can go on without them.
+    /// Writes the deferred rows, for a caller that can go on without them.
     pub(crate) fn try_flush(&self) {
         if let Err(error) = self.flush() {
             tracing::debug!(%error, "rows of cached files are still missing from the page index");

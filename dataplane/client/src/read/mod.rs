@@ -45,7 +45,7 @@ const RETRY_LIMIT: Duration = Duration::from_secs(15);
 /// After this time without data the next home is tried, although the worker may answer pings: it hangs, or waits for an
 /// under store that does.
 const SILENCE: Duration = Duration::from_secs(10);
-/// The same where the worker of this node takes over, which waits by itself.
+/// Replaces [`SILENCE`] where the worker of this node takes over, which waits by itself.
 const HOME_SILENCE: Duration = Duration::from_secs(2);
 /// Between two rounds.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(1));

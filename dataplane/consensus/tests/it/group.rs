@@ -200,7 +200,7 @@ async fn a_leader_with_a_full_disk_hands_over_to_one_whose_disk_is_fine() {
     group.stop().await;
 }
 
-/// The same where the state has no space: what it cannot apply, the next leader has.
+/// The state of the leader has no space: what it cannot apply, the next leader has.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_whose_state_has_no_space_hands_over() {
     let group = Group::start(0);

@@ -11,7 +11,7 @@ use http::StatusCode;
 
 const MAX_PATH: usize = 4096;
 
-/// The same whether or not somebody else has such a Dataset.
+/// The refusal does not tell whether somebody else has such a Dataset.
 fn unknown() -> Refusal {
     Refusal::new(
         StatusCode::NOT_FOUND,

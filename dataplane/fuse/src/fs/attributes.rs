@@ -16,7 +16,7 @@ use forebay_vfs::Target;
 /// The extended attribute of every inode that names the masters, so that a program finds the cluster
 /// through a mount. It is not listed, so copies do not get it.
 pub const MASTER_XATTR: &str = "user.forebay.master";
-/// The same for the directory of the cluster's tree that the mount shows.
+/// The extended attribute that names the directory of the cluster's tree that the mount shows.
 pub const ROOT_XATTR: &str = "user.forebay.root";
 
 /// Reading this one waits until the mount shows everything that was committed before.

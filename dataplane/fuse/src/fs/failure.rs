@@ -31,7 +31,7 @@ impl Failure {
         Failure::new(libc::EPERM, format!("only scratch mounts have {what}"))
     }
 
-    /// The same as an error of `close` or `fsync`: `EIO`, unless the errno tells of lost data and its cause. Programs take
+    /// This failure as an error of `close` or `fsync`: `EIO`, unless the errno tells of lost data and its cause. Programs take
     /// `EINVAL` and `EOPNOTSUPP` for a file system that needs no `fsync`, and go on.
     #[must_use]
     pub fn of_saving(self) -> Failure {
@@ -49,7 +49,7 @@ impl Failure {
         Failure::of(Code::Internal, self.message)
     }
 
-    /// The same as an error of an `open` for writing. `EAGAIN` would mean that it has not waited.
+    /// This failure as an error of an `open` for writing. `EAGAIN` would mean that it has not waited.
     #[must_use]
     pub fn of_opening(self) -> Failure {
         if self.errno != libc::EAGAIN {
@@ -58,7 +58,7 @@ impl Failure {
         Failure::of(Code::Internal, self.message)
     }
 
-    /// The same as an error of `read`. After `EAGAIN`, Python returns what it has so far as if that were the whole file.
+    /// This failure as an error of `read`. After `EAGAIN`, Python returns what it has so far as if that were the whole file.
     #[must_use]
     pub fn of_reading(self) -> Failure {
         if self.errno != libc::EAGAIN {

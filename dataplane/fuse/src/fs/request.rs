@@ -17,7 +17,7 @@ impl RequestId {
         self.0 & REPEATED != 0
     }
 
-    /// The same request as a successor gets it.
+    /// This request as a successor gets it.
     pub(crate) fn repeated(self) -> RequestId {
         RequestId(self.0 | REPEATED)
     }

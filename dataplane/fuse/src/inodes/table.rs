@@ -158,7 +158,7 @@ impl<B: Backing> Table<B> {
         self.idle.order.len()
     }
 
-    /// The same with those of other mounts.
+    /// Idle inodes of all mounts of this process.
     pub(super) fn idle_in_process(&self) -> i64 {
         self.idle.count.get()
     }

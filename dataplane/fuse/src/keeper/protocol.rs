@@ -65,7 +65,7 @@ pub(super) async fn request(
     timeout(TIMEOUT, exchange(keeper, what, name.as_bytes(), fd)).await?
 }
 
-/// The same without a timeout.
+/// Sends a request and waits for the end of its answer, without a timeout.
 pub(super) async fn exchange(
     keeper: &Socket,
     what: u8,

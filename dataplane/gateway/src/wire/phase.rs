@@ -13,7 +13,7 @@ pub(crate) const STALL: Duration = Duration::from_secs(30);
 const BLOCKED: Duration = Duration::from_mins(30);
 /// How long a connection stays open between requests: longer than the SDKs keep theirs.
 const IDLE: Duration = Duration::from_secs(100);
-/// The same while others wait for its place.
+/// How long a connection stays open between requests while others wait for its place.
 const IDLE_IN_CROWD: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

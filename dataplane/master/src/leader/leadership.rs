@@ -22,7 +22,7 @@ use tokio::{
 /// How often the state of raft is polled: adds to the time without a leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The same for a single master, which cannot lose the leadership.
+/// How often a single master polls the state of raft. It cannot lose the leadership.
 const POLL_INTERVAL_SINGLE: Duration = Duration::from_secs(1);
 
 /// The pause after a failed attempt to start a term.

@@ -14,7 +14,7 @@ pub(crate) async fn hello(dialer: &Dialer, address: &Address) -> Option<HelloRes
     ask_hello(dialer, address, HelloRequest::default()).await
 }
 
-/// The same; `request` may also ask whether that master opened a certain stream.
+/// Like [`hello`], but `request` may also ask whether that master opened a certain stream.
 pub(crate) async fn ask_hello(
     dialer: &Dialer,
     address: &Address,

@@ -54,7 +54,7 @@ pub(crate) fn clean_up(config: &MasterConfig) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The same in a directory that is open.
+/// Removes what an interrupted rebuild has left in a directory that is open.
 pub(super) fn abandon(data_dir: &DataDir) -> io::Result<()> {
     let dir = data_dir.path();
     if dir.join(REBUILDING).exists() && data_dir.id().is_none() {

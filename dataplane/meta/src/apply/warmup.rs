@@ -73,7 +73,7 @@ pub(crate) fn start(
     Ok(Reply::Done)
 }
 
-/// The same for the files in a list.
+/// Starts a run for the files in a list.
 pub(crate) fn start_listed(
     txn: &mut Txn,
     name: &str,

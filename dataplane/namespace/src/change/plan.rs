@@ -24,7 +24,7 @@ pub(super) enum Step {
     Preserve(Fingerprint),
     /// Gives a version the new key in its own store, in place of another.
     Rename(Side, Fingerprint, Option<Fingerprint>),
-    /// The same from the secondary store to the primary one, by a copy.
+    /// Copies a version from the secondary store to the new key in the primary one.
     Transfer(Fingerprint, Fingerprint),
     /// Records that this version of the secondary store under the new key is outdated.
     Supersede(Fingerprint),

@@ -188,7 +188,7 @@ pub fn min_replicas<C>(mount: &MountSpec<C>) -> Result<u32, String> {
     Ok(replicas(mount, CACHE_MIN_REPLICAS)?.unwrap_or(1))
 }
 
-/// The same for [`CacheSettings::media`].
+/// [`CacheSettings::media`] without compiling the rules.
 pub fn media<C>(mount: &MountSpec<C>) -> Result<Media, String> {
     Ok(option(mount, CACHE_MEDIA)?.unwrap_or(Media::ALL))
 }

@@ -28,7 +28,7 @@ pub enum Prefetch {
     Auto,
     /// The whole file, while it is open.
     Whole,
-    /// The same once more than its header is read. Formats have it, and rules do not.
+    /// The whole file, once more than its header is read. Formats have it, and rules do not.
     AfterHeader,
 }
 

@@ -22,7 +22,7 @@ pub(super) fn require(holds: bool, promise: &str) -> Result<()> {
     ))
 }
 
-/// The same for a promise that two values are equal.
+/// Fails unless two values are equal, as promised.
 pub(super) fn same<A: PartialEq<B> + Debug, B: Debug>(
     found: &A,
     expected: &B,

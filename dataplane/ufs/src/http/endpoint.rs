@@ -27,7 +27,7 @@ impl fmt::Display for Endpoint {
 }
 
 impl Endpoint {
-    /// The same for one bucket, which requests name in the path or in the host name.
+    /// This endpoint for one bucket, which requests name in the path or in the host name.
     #[must_use]
     pub(crate) fn bucket(mut self, name: &str, in_path: bool) -> Endpoint {
         if in_path {

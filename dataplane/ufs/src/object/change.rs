@@ -24,7 +24,7 @@ pub(crate) enum Change<'a> {
         replaces: &'a Expected<'a>,
         properties: &'a HeaderMap,
     },
-    /// The same for one that does not fit in memory.
+    /// Stores a whole object that does not fit in memory.
     PutLarge {
         content: &'a dyn LargePart,
         mark: &'a str,
@@ -43,7 +43,7 @@ pub(crate) enum Change<'a> {
         content: &'a Bytes,
         has_checksum: bool,
     },
-    /// The same for a part that does not fit in memory.
+    /// Uploads a part that does not fit in memory.
     UploadLargePart {
         upload: &'a Upload,
         number: u32,
@@ -88,7 +88,7 @@ pub(crate) enum Change<'a> {
 }
 
 impl<'a> Change<'a> {
-    /// The same upload or deletion with another expectation.
+    /// This upload or deletion with another expectation.
     pub(crate) fn replacing(mut self, expected: &'a Expected<'a>) -> Change<'a> {
         if let Change::Put { replaces, .. }
         | Change::PutLarge { replaces, .. }

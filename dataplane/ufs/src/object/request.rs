@@ -64,7 +64,7 @@ async fn apart<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> 
 }
 
 impl Draft {
-    /// The same request, which may take so many times as long as usual.
+    /// This request with `patience` times the usual time.
     pub(crate) fn with_patience(self, patience: u32) -> Draft {
         Draft { patience, ..self }
     }

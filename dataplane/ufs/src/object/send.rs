@@ -87,7 +87,7 @@ impl Bucket {
         self.write_while(key, change, None).await
     }
 
-    /// The same, comparing `condition` before each retry: another program may have written during the pause.
+    /// Sends a change, and compares `condition` before each retry: another program may have written during the pause.
     pub(super) async fn write_while(
         &self,
         key: &Bytes,

@@ -31,7 +31,7 @@ impl SecondariesInUse {
         }
     }
 
-    /// The same for the open store of a mount, including reads and listings that outlive it.
+    /// Keeps the open store of a mount in use, also for reads and listings that outlive it.
     pub fn watch_store(&self, mount: MountId, uri: Option<&str>, store: &dyn UnderStore) {
         if let Some(secondary) = store.side(Side::Secondary).map(Arc::downgrade) {
             self.watch(mount, uri, secondary);

@@ -39,7 +39,7 @@ pub struct ChangedAccess {
 #[derive(Clone, Copy)]
 pub struct NewDirectory<'a> {
     pub access: Access,
-    /// The same for each attempt of the call; see [`NewObject::mark`].
+    /// Equal in each attempt of the call; see [`NewObject::mark`].
     pub mark: Option<&'a str>,
     /// An earlier attempt may have made it. A file system keeps no marks, and assumes that.
     pub is_repeated: bool,

@@ -45,7 +45,7 @@ impl View {
         Ok(self.put_lookup((parent, &name), &answer, mark, asked))
     }
 
-    /// The same, and the whole directory with its files if it is small.
+    /// Fetches a name, and the whole directory with its files if it is small.
     pub(super) async fn fetch_first_lookup(
         self: Arc<Self>,
         parent: Ino,

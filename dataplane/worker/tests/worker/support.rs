@@ -54,7 +54,7 @@ impl Rig {
         Rig::over(under, quota, dir, Arc::new(MemKv::new()))
     }
 
-    /// The same after a restart.
+    /// This worker after a restart.
     pub(crate) async fn restarted(self, under: Arc<dyn UnderStore>, quota: u64) -> Rig {
         let dir = self.dir.clone();
         let index = self.index.clone();
@@ -118,7 +118,7 @@ impl Rig {
         self.mount_opening(id, Ok(under));
     }
 
-    /// The same with the result of opening its store.
+    /// Adds a mount with the result of opening its store.
     pub(crate) fn mount_opening(
         &self,
         id: MountId,

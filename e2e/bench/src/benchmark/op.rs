@@ -75,7 +75,7 @@ pub(super) fn write_large(path: &Path, bytes: u64) -> anyhow::Result<f64> {
     write_in_pieces(path, bytes, 1 << 20)
 }
 
-/// The same with writes of `piece` bytes.
+/// Like [`write_large`], with writes of `piece` bytes.
 pub(super) fn write_in_pieces(path: &Path, bytes: u64, piece: u64) -> anyhow::Result<f64> {
     let mut buffer = vec![0; piece as usize];
     SmallRng::seed_from_u64(bytes).fill(&mut buffer[..]);

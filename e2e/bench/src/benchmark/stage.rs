@@ -36,7 +36,7 @@ impl Stage {
         self.mount_with(quota, memory, &[])
     }
 
-    /// The same with options of the mount.
+    /// Mounts the bucket with options.
     pub(super) fn mount_with(
         &mut self,
         quota: u64,
@@ -46,7 +46,7 @@ impl Stage {
         self.mount_uri(&format!("s3://{BUCKET}"), quota, memory, options)
     }
 
-    /// The same for another URI.
+    /// Mounts another URI than that of the bucket.
     pub(super) fn mount_uri(
         &mut self,
         uri: &str,

@@ -173,7 +173,7 @@ impl Row {
         }
     }
 
-    /// The same with a least figure as its target.
+    /// This row with a least figure as its target.
     pub(super) fn reaching(mut self, least: f64) -> Row {
         self.target = Target::AtLeast(least);
         self

@@ -21,7 +21,7 @@ pub enum Kind {
     KillMasters,
     /// SIGKILL of a master, which goes on with a clock that is an hour ahead.
     ClockAhead,
-    /// The same with one that is an hour behind.
+    /// SIGKILL of a master, which goes on with a clock that is an hour behind.
     ClockBehind,
     /// SIGTERM of a worker, which is started again.
     RestartWorker,

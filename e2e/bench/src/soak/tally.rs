@@ -17,7 +17,7 @@ pub(super) enum Action {
     Sequential,
     /// Anywhere in a file.
     Random,
-    /// The same through a mapping.
+    /// Anywhere in a file, through a mapping.
     Mapped,
     /// In a file that was opened long ago.
     Held,

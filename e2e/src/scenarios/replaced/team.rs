@@ -119,7 +119,7 @@ impl<'a> Team<'a> {
         })
     }
 
-    /// The same for a condition.
+    /// Waits until a condition contains a text.
     pub(super) fn says(&self, object: &str, condition: &str, text: &str) -> anyhow::Result<String> {
         self.shows(
             object,

@@ -60,7 +60,7 @@ impl Kubectl {
         self.say(args, "")
     }
 
-    /// The same with `input` on its standard input.
+    /// Runs it with `input` on its standard input, and returns what it printed.
     pub fn say(&self, args: &[&str], input: &str) -> anyhow::Result<String> {
         let mut all = vec!["--request-timeout", LIMIT];
         all.extend(args);

@@ -86,7 +86,7 @@ impl Trial {
         self.cluster_on(name, "{}")
     }
 
-    /// The same with workers on nodes with these labels.
+    /// A CacheCluster with one master, and workers on nodes with these labels.
     pub fn cluster_on(&self, name: &str, labels: &str) -> anyhow::Result<()> {
         self.kubectl.apply(&format!(
             r#"

@@ -99,7 +99,7 @@ impl Content {
         }
     }
 
-    /// The same, unless it would have to wait for a disk.
+    /// Like [`Content::piece`], unless it would have to wait for a disk.
     pub(super) fn try_piece(&self, offset: u64, most: usize) -> Option<Bytes> {
         let Content::File { file, size } = self else {
             return self.piece(offset, most).ok();

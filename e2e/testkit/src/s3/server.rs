@@ -105,7 +105,7 @@ impl S3Server {
         S3Server::start_at((Ipv4Addr::LOCALHOST, 0).into(), backend, credentials)
     }
 
-    /// The same at a given address: a server that comes back after an outage.
+    /// Serves `backend` at a given address: a server that comes back after an outage.
     pub fn start_at(
         address: SocketAddr,
         backend: Arc<dyn Backend>,

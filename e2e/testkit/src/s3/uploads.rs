@@ -93,7 +93,7 @@ impl Uploads {
         upload.map(|upload| upload.add(number, content)).is_some()
     }
 
-    /// The same for a range of an object.
+    /// Adds a range of an object as a part; returns whether there is such an upload.
     pub(super) fn add_copy(&self, id: &str, number: i32, part: (Content, Range<u64>)) -> bool {
         self.started
             .lock()

@@ -84,7 +84,7 @@ fn put(world: &World, key: &str, size: u64) -> String {
     )
 }
 
-/// The same for a deletion.
+/// Deletes an object, and returns the notification about it.
 fn delete(world: &World, key: &str) -> String {
     world.store.delete(BUCKET, key).unwrap();
     notification("ObjectRemoved:Delete", key, "")

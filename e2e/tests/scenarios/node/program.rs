@@ -73,7 +73,7 @@ impl Program {
         answer.ok()
     }
 
-    /// The same, but `None` also if the program takes longer.
+    /// Waits for the result of a line. `None`: the program has ended, or takes longer.
     pub(crate) fn answer_within(&self, patience: Duration) -> Option<String> {
         self.output.recv_timeout(patience).ok()
     }

@@ -201,7 +201,7 @@ pub fn endpoints(
     }
 }
 
-/// The same in the older kind. API servers that call pods directly (`--enable-aggregator-routing`) read only this one before
+/// The endpoints in the older kind. API servers that call pods directly (`--enable-aggregator-routing`) read only this one before
 /// Kubernetes 1.34.
 pub fn legacy_endpoints(slice: EndpointSlice) -> Endpoints {
     let ips = slice.endpoints.into_iter().flat_map(|it| it.addresses);

@@ -81,7 +81,7 @@ pub(super) fn add(
     )
 }
 
-/// The same for any stores.
+/// Adds the credentials of any stores, encrypted.
 pub fn add_from(
     from: &Sources<'_>,
     primary: Store<'_>,

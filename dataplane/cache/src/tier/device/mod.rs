@@ -271,7 +271,7 @@ impl Device {
         Ok(fs::openat(&self.files, name(id), flags, Mode::empty())?.into())
     }
 
-    /// The same, but fails instead of waiting for the disk. Always fails before Linux 5.12.
+    /// Opens a file for reading, but fails instead of waiting for the disk. Always fails before Linux 5.12.
     pub(crate) fn try_open_read(&self, id: FileId) -> io::Result<File> {
         let flags = OFlags::RDONLY | OFlags::CLOEXEC;
         Ok(fs::openat2(

@@ -20,7 +20,7 @@ pub(crate) async fn killed(thread: u32) {
     watch(thread, LOOK, is_killed).await;
 }
 
-/// The same for any signal that the thread is going to handle.
+/// Resolves when the thread that made a request has a signal to handle.
 pub(crate) async fn interrupted(thread: u32) {
     watch(thread, LOOK_OFTEN, is_interrupted).await;
 }
@@ -45,7 +45,7 @@ fn is_killed(status: &str) -> bool {
     field(status, "SigPnd:", 16).is_some_and(|mask| mask & SIGKILL != 0)
 }
 
-/// The same. The kernel gives a signal for the whole process to its main thread, unless that blocks it.
+/// Reads the text of `/proc/THREAD/status`. The kernel gives a signal for the whole process to its main thread, unless that blocks it.
 fn is_interrupted(status: &str) -> bool {
     let mask = |name| field(status, name, 16).unwrap_or(0);
     let is_main = field(status, "Pid:", 10) == field(status, "Tgid:", 10);

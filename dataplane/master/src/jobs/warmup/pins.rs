@@ -59,7 +59,7 @@ impl Subject {
             .await
     }
 
-    /// The same for all files that its list does not name, if it has one. Nobody remembers the earlier lists.
+    /// Unpins all files that the list of the warm-up does not name, if it has one. Nobody remembers the earlier lists.
     pub(super) async fn unpin_unlisted(&self) -> Result<()> {
         let mut own = Filter::default();
         own.list = self.list().await?;

@@ -382,7 +382,7 @@ impl Job {
         self.pause(rest_after(begun)).await;
     }
 
-    /// The same for a given time.
+    /// Pauses a job for a given time.
     pub async fn pause(&self, time: Duration) {
         self.status.send_modify(|status| {
             (status.state, status.error) = (State::Watching, None);

@@ -66,7 +66,7 @@ impl Signer {
         }
     }
 
-    /// The same for another service than S3.
+    /// This signer for another service than S3.
     pub(crate) fn for_service(self, service: &'static str) -> Signer {
         Signer { service, ..self }
     }

@@ -114,7 +114,7 @@ impl Listings {
         Some(self.hit(self.state.read().kept.get(&dir)?, now))
     }
 
-    /// The same for a listing with an inode, and its position there.
+    /// The listing that has an inode, and its position there. With a time, that is a use.
     pub(in crate::namespace) fn with_inode(
         &self,
         ino: Ino,

@@ -138,7 +138,7 @@ fn close(file: File) -> io::Result<()> {
     }
 }
 
-/// The same numbers for the mount and the `emptyDir`.
+/// The mount and the `emptyDir` get equal numbers.
 fn random(mut state: u64) -> impl Iterator<Item = u64> {
     std::iter::repeat_with(move || {
         state = state

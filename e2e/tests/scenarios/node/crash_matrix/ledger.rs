@@ -54,9 +54,9 @@ pub(super) struct Moment {
     pub(super) waits_for: WaitsFor,
     /// What is acknowledged before the call.
     before: Files,
-    /// The same with what was written since, and is neither closed nor synced.
+    /// `before` with what was written since, and is neither closed nor synced.
     written: Files,
-    /// The same with the effect of the call.
+    /// `written` with the effect of the call.
     after: Files,
 }
 

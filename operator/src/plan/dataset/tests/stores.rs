@@ -35,7 +35,7 @@ fn wanted(case: &Case) -> Wanted {
     }
 }
 
-/// The same after the masters have applied the edit.
+/// The case after the masters have applied the edit.
 fn mounted(fields: &Value, usage: MountUsage) -> Case {
     let case = edited(fields);
     Case {

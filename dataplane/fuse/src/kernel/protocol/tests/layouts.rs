@@ -16,7 +16,7 @@ macro_rules! fields {
     )*};
 }
 
-/// The same for a structure that all supported kernels have, and its size.
+/// Checks the fields and the size of a structure that all supported kernels have.
 macro_rules! structure {
     ($checks:ident, $ours:ident, $theirs:literal: $($fields:tt)*) => {
         let size = format!("sizeof(struct {})", $theirs);
