@@ -340,7 +340,8 @@ impl Namespace {
     /// The value of [`FileRef::path`].
     fn path_of_held(&self, file: &FileRef) -> Option<Bytes> {
         file.scratch_content()?;
-        let mount = self.meta.mount(file.mount)?;
+        let mount = self.meta.mount(file.mount);
+        let mount = mount.filter(|it| !it.spec.is_scratch())?;
         let path = Bytes::from(self.meta.last_path(file.id.ino).ok()??);
         let within = path.strip_prefix(mount.spec.path.as_bytes())?;
         Some(path.slice_ref(within))

@@ -50,6 +50,13 @@ pub struct Attr {
 }
 
 impl Attr {
+    /// Whether this may be a later version of the file with a serial number. One that a comparison has found under its name
+    /// has neither a number nor a change time of its own. A rename would have set the time.
+    pub fn may_continue(&self, serial: Ino) -> bool {
+        let is_found = self.serial == self.ino && self.ctime_ns == self.mtime_ns;
+        is_found || [self.serial, self.ino].contains(&serial)
+    }
+
     /// An empty inode of root, without permissions.
     pub fn new(ino: Ino, kind: FileKind, time_ns: i64) -> Attr {
         Attr {

@@ -56,7 +56,7 @@ pub struct FileRef {
     pub signature: Bytes,
     /// Set for a live file. Of two versions with the same value, the longer one starts with the other. It is not signed.
     pub live: Option<Ino>,
-    /// The path in its mount, with a leading `/`, if the key says only that workers have it. It is not signed.
+    /// The path in its mount, with a leading `/`, while workers hold it for the store. It is not signed.
     pub path: Bytes,
 }
 

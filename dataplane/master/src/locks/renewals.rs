@@ -74,18 +74,25 @@ impl Renewals {
         Ok(())
     }
 
-    /// Records that a lock of a session prevents another one. Returns whether it is about to end.
-    pub(crate) fn ask(&self, session: LockSessionId, held: &Lock, now: Instant) -> bool {
+    /// Records that a lock of a session prevents another one. `must_yield`: the session has to give it up or correct it.
+    /// Returns whether it is about to end.
+    pub(crate) fn ask(
+        &self,
+        session: LockSessionId,
+        held: &Lock,
+        must_yield: bool,
+        now: Instant,
+    ) -> bool {
         let mut sessions = self.sessions.lock();
         let renewal = sessions.entry(session).or_insert(Renewal::new(now));
         renewal.is_in_way = true;
-        if held.is_of_node() && renewal.asked.insert(held.clone()) {
+        if must_yield && renewal.asked.insert(held.clone()) {
             self.asking.notify_waiters();
         }
-        held.is_of_node() || now >= renewal.at + self.timeout
+        must_yield || now >= renewal.at + self.timeout
     }
 
-    /// Waits until a session has to give up locks of its node.
+    /// Waits until a session has to give up or correct locks.
     pub(crate) async fn asked(&self, session: LockSessionId) -> BTreeSet<Lock> {
         loop {
             let asking = self.asking.notified();
@@ -183,7 +190,7 @@ mod tests {
         renewals.renew(SESSION, (1, 1), start).unwrap();
         assert!(renewals.silent(&live, |_| true, late).is_empty());
         let held = Lock::of_node(file, LockFamily::Flock, LockKind::Shared);
-        assert!(renewals.ask(SESSION, &held, late));
+        assert!(renewals.ask(SESSION, &held, held.is_of_node(), late));
         assert_eq!(renewals.silent(&live, |_| true, late), live);
     }
 

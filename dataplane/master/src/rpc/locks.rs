@@ -16,7 +16,7 @@ use forebay_namespace::{
 };
 use forebay_proto::v1::{self, lock_request::Action, locks_server};
 use forebay_types::{
-    Code, Conflict, Ino, Level, Lock, LockKind, LockSessionId, MountId, MountSpec, Name,
+    Code, Conflict, Ino, Level, Lock, LockKind, LockSessionId, LockedFile, MountId, MountSpec, Name,
 };
 use std::{
     ffi::OsStr,
@@ -203,13 +203,23 @@ impl Call<'_> {
                 continue;
             };
             for held in holder.rows.locks.conflicts(wanted, session == self.session) {
-                is_yielding &= self.term.renewals.ask(session, held, Instant::now());
+                let must_yield = held.is_of_node() || self.has_lost_name(&held.file, &wanted.file);
+                is_yielding &= self
+                    .term
+                    .renewals
+                    .ask(session, held, must_yield, Instant::now());
             }
         }
         Conflict {
             is_yielding,
             ..conflict
         }
+    }
+
+    /// Whether two files meet only by a name that no longer leads to the `held` one.
+    fn has_lost_name(&self, held: &LockedFile, wanted: &LockedFile) -> bool {
+        let present = || self.meta.lookup(held.dir, &held.name).ok().flatten();
+        held.serial != wanted.serial && present().is_some_and(|it| !it.may_continue(held.serial))
     }
 
     /// Where the store decides on names, it has to be asked for each one.

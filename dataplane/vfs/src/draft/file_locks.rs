@@ -17,6 +17,8 @@ pub(crate) struct FileLocks {
     /// As the masters know it.
     pub(crate) file: LockedFile,
     pub(crate) family: LockFamily,
+    /// The serial number that it had when it was locked first.
+    first: Ino,
     /// Through which it was locked last, and the serial number that it had then.
     pub(crate) last: (DraftId, Ino),
     pub(crate) locks: LockSet,
@@ -66,6 +68,7 @@ impl FileLocks {
         now: Instant,
     ) -> FileLocks {
         FileLocks {
+            first: file.serial,
             last: (id, file.serial),
             file,
             family,
@@ -81,7 +84,7 @@ impl FileLocks {
     }
 
     pub(crate) fn is_of(&self, id: DraftId, serial: Ino) -> bool {
-        id == self.last.0 || [self.file.serial, self.last.1].contains(&serial)
+        id == self.last.0 || [self.first, self.file.serial, self.last.1].contains(&serial)
     }
 
     pub(crate) fn is_local(&self) -> bool {
@@ -90,6 +93,11 @@ impl FileLocks {
 
     pub(crate) fn is_locked(&self) -> bool {
         !self.locks.0.is_empty()
+    }
+
+    /// Whether the masters may have a lock on it.
+    pub(crate) fn may_be_asked_for(&self) -> bool {
+        self.may_be_taken || self.is_locked() && !self.is_local()
     }
 
     pub(crate) fn guards_memory(&self) -> bool {

@@ -1,6 +1,6 @@
 //! Gives a locked file back to the masters: when another node asks for it, or no program has locked it for a while.
 
-use super::{new_directories::probe, shared::Volume, ties::is_version_of};
+use super::{new_directories::probe, shared::Volume};
 use crate::draft::{DraftId, FileLocks, HeldFile, nameless};
 use forebay_client::Result;
 use forebay_types::{Ino, Lock, LockFamily, LockKind, LockedFile};
@@ -27,7 +27,7 @@ impl Volume {
             let mut asked = Vec::new();
             if held.is_empty() {
                 held.taking.notified().await;
-            } else if held.matching(|it| it.may_be_taken).is_empty() {
+            } else if held.matching(FileLocks::may_be_asked_for).is_empty() {
                 let _ = timeout(TICK, held.taking.notified()).await;
             } else {
                 match held.session.await_asked().await {
@@ -42,7 +42,8 @@ impl Volume {
             let is_due = move |it: &FileLocks, asked: &[Lock]| {
                 let is_it = |lock: &Lock| lock.family == it.family && lock.file.is_same(&it.file);
                 let must_stay = it.guards_memory() && it.is_locked();
-                it.may_be_taken && !must_stay && (it.is_idle(now) || asked.iter().any(is_it))
+                let is_wanted = it.may_be_taken && it.is_idle(now) || asked.iter().any(is_it);
+                it.may_be_asked_for() && !must_stay && is_wanted
             };
             let asked = Arc::new(asked);
             for file in held.matching(|it| !it.is_leaving && is_due(it, &asked)) {
@@ -107,14 +108,14 @@ impl Volume {
         Ok(())
     }
 
-    /// Returns `file`, without its name if that no longer leads to it. `serial`: the number that it has now.
+    /// Returns `file` with the `serial` that it has now, or without its name if that no longer leads to it.
     pub(super) async fn unless_renamed(&self, file: LockedFile, serial: Ino) -> Result<LockedFile> {
         let found = match self.lookup(file.dir, &file.name).await {
             Err(error) if error.code.is_transient() => return Err(error),
             found => found.ok().and_then(|it| it.value),
         };
         Ok(match found {
-            Some(found) if is_version_of(serial, &found.attr) => file,
+            Some(found) if found.attr.may_continue(serial) => LockedFile { serial, ..file },
             _ => nameless(file.dir, file.serial),
         })
     }

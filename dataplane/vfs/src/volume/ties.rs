@@ -3,14 +3,8 @@
 use super::shared::Volume;
 use crate::draft::{Draft, Place, Save, Turn};
 use forebay_client::Result;
-use forebay_types::{Attr, Ino, Name};
+use forebay_types::{Ino, Name};
 use std::sync::Arc;
-
-/// Whether a file may be a later version of that with a serial number. One that a comparison has found under this name has
-/// neither a number nor a change time of its own. A rename would have set the time.
-pub(super) fn is_version_of(serial: Ino, found: &Attr) -> bool {
-    found.serial == serial || found.serial == found.ino && found.ctime_ns == found.mtime_ns
-}
 
 impl Volume {
     /// The draft to which a name leads, as far as that is known without the masters.

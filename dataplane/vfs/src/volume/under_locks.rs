@@ -3,7 +3,6 @@
 use super::{
     locks::{Lockable, Outdated},
     shared::Volume,
-    ties::is_version_of,
 };
 use crate::draft::{Changing, Draft, DraftId, HeldFile};
 use forebay_client::Result;
@@ -144,7 +143,7 @@ impl Volume {
                 Err(error) if error.code.is_transient() => return Err(error),
                 found => found.ok().and_then(|it| it.value),
             };
-            let newer = found.filter(|it| it.ino != on.ino && is_version_of(on.serial, it));
+            let newer = found.filter(|it| it.ino != on.ino && it.may_continue(on.serial));
             return Ok(newer.map(|it| it.ino));
         };
         if !self.revalidate(&draft, asks_store, false).await? {
@@ -178,7 +177,7 @@ impl Volume {
             found => found.ok().and_then(|it| it.value),
         };
         // Of two files that were created under one name, that of the first holder counts.
-        let found = found.filter(|it| own.ino == Ino(0) || is_version_of(own.serial, it));
+        let found = found.filter(|it| own.ino == Ino(0) || it.may_continue(own.serial));
         let ino = found.map_or(own.ino, |found| found.ino);
         if ino == Ino(0) || (ino == own.ino && !asks_store) {
             return Ok(false);

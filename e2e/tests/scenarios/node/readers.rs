@@ -21,8 +21,8 @@ fn readers_get_passthrough_new_versions_and_locks() {
     reader.run("assert os.pread(old, 5, 0) == b'first'");
     node.process.signal(Signal::CONT);
 
-    writer.run("flock(os.open('lock', os.O_RDWR), LOCK_EX)");
-    reader.send("flock(os.open('lock', os.O_RDONLY), LOCK_SH | LOCK_NB)");
+    writer.run("from fcntl import *; flock(os.open('lock', os.O_RDWR), LOCK_EX)");
+    reader.send("from fcntl import *; flock(os.open('lock', os.O_RDONLY), LOCK_SH | LOCK_NB)");
     assert_eq!(reader.answer().unwrap(), "EAGAIN");
     reader.end();
     writer.end();

@@ -15,10 +15,7 @@ pub(super) fn volumes<const WORKERS: usize>(node: &Node) -> [PathBuf; WORKERS] {
     volumes_with(node, &[])
 }
 
-pub(super) fn volumes_with<const WORKERS: usize>(
-    node: &Node,
-    options: &[(&str, &str)],
-) -> [PathBuf; WORKERS] {
+fn volumes_with<const WORKERS: usize>(node: &Node, options: &[(&str, &str)]) -> [PathBuf; WORKERS] {
     let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
     let spec = MountSpec {
         path: "/ns/x".to_owned(),
