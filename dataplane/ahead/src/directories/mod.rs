@@ -8,6 +8,7 @@
 //! | [`refresh`] | come back to many directories that are due | a page that covers the next ones |
 //! | [`renewals`] | use a directory all the time | that one, before it is due |
 //! | [`lookups`] | look up many names of a directory | that one, at the leader |
+//! | [`lists_after_commit`] | find a new version of an Iceberg table | its directory, if that fits in a page |
 
 pub mod first_walk;
 pub mod lookups;
@@ -26,16 +27,19 @@ pub enum Rule {
     Renewals,
     /// The planner of files wants the next ones of a tree.
     InOrder,
+    /// See [`lists_after_commit`].
+    Commit,
 }
 
 impl Rule {
-    pub const ALL: [Rule; 6] = [
+    pub const ALL: [Rule; 7] = [
         Rule::FirstWalk,
         Rule::Siblings,
         Rule::Walks,
         Rule::Refresh,
         Rule::Renewals,
         Rule::InOrder,
+        Rule::Commit,
     ];
 
     /// Its label in metrics.
@@ -47,6 +51,7 @@ impl Rule {
             Rule::Refresh => "refresh",
             Rule::Renewals => "renewals",
             Rule::InOrder => "in_order",
+            Rule::Commit => "commit",
         }
     }
 }
@@ -57,6 +62,12 @@ pub const LISTINGS_FOR_FILES: usize = 64;
 /// Among how many names of each level new directories are listed, for a reader that wants the next `files` of a tree.
 pub fn names_ahead_of(files: usize) -> usize {
     files.div_ceil(2).min(32)
+}
+
+/// Whether a directory is listed once this name was found to be new in it. The reader of a new version of an Iceberg table goes
+/// on to its manifest list and its manifests, which lie beside it. One page finds them all while that version is read.
+pub fn lists_after_commit(name: &[u8]) -> bool {
+    name.ends_with(b".metadata.json")
 }
 
 /// A moment for tests, which only count from it.

@@ -97,6 +97,7 @@ async fn find_file(namespace: &Namespace, path: &[u8], call: Call) -> Result<(Op
         .next_name()
         .ok_or_else(|| Error::new(Code::InvalidArgument, "the path has no name"))?;
     if !sync.is_confirmed(at.dir, &name, call)? {
+        let was_missing = at.known(meta)?.is_none();
         let compared = sync
             .request(at.dir, Request::Object(at.key()), call)
             .await?;
@@ -104,6 +105,9 @@ async fn find_file(namespace: &Namespace, path: &[u8], call: Call) -> Result<(Op
         // A directory that a client has created meanwhile gets nothing from the response.
         if compared.is_none_or(|it| !it.covered.contains(&at.dir)) {
             return Ok((step_by_step(namespace, path, call).await?, true));
+        }
+        if was_missing && at.rest == name.as_bytes() && at.known(meta)?.is_some() {
+            sync.found_new(at.dir, &name).await?;
         }
     }
     Ok((at.known(meta)?, true))

@@ -1,13 +1,16 @@
-//! Lists directories for a walk, and sends the recursive listings that its [`History`] asks for.
+//! Lists directories for a walk or after a commit, and sends the recursive listings that a [`History`] asks for.
 
 use super::{Asker, Call, Compared, Request, Sync, comparisons::PAGE, tables::is_log};
-use crate::error::{Result, blocking};
+use crate::{
+    error::{Result, blocking},
+    single_flight::Join,
+};
 use forebay_ahead::directories::{
-    Rule,
+    Rule, lists_after_commit,
     walks::{FIRST_PAGES, History, MAX_PAGES},
 };
 use forebay_types::{
-    Ino,
+    Ino, Name,
     strict::{Scope, Walker},
 };
 use parking_lot::Mutex;
@@ -103,6 +106,15 @@ impl Sync {
                     let _ = sync.relist(dir, call).await;
                 }
             });
+        }
+        Ok(())
+    }
+
+    /// Starts to list a directory in which a client has found a new name, if more are likely to have come with it.
+    pub(crate) async fn found_new(&self, dir: Ino, name: &Name) -> Result<()> {
+        if lists_after_commit(name.as_bytes()) && self.is_shorter(dir, PAGE).await? {
+            drop(self.listings.list(dir, Join::fresh()));
+            self.context.metrics.ahead.listed(dir, Rule::Commit);
         }
         Ok(())
     }

@@ -3,7 +3,8 @@
 use super::Gateway;
 use crate::{
     store::Store,
-    world::{BUCKET, World},
+    world::{BUCKET, World, eventually},
+    writing::PATIENCE,
 };
 use forebay_testkit::s3::{Effect, Fault, Op};
 use std::time::Duration;
@@ -99,6 +100,27 @@ fn a_missing_key_takes_one_request_and_a_known_one_none() {
     // As a known file, it has its new directories listed once.
     gateway.get(path).ok();
     assert_eq!(gateway.cost(|| drop(gateway.get(path).ok())), [0, 0, 0]);
+}
+
+#[test]
+fn a_new_version_of_an_iceberg_table_has_its_directory_listed() {
+    let gateway = Gateway::on_table(&[]);
+    let path = |name: &str| format!("box/t/metadata/{name}");
+    gateway.store.put(&path("1.metadata.json"), b"1");
+    gateway.list("box", &[("prefix", "t/metadata/")]);
+    // As a known file, it has its new directories listed once.
+    gateway.get(&path("1.metadata.json")).ok();
+    for name in ["2.metadata.json", "snap-2.avro", "other.avro"] {
+        gateway.store.put(&path(name), b"2");
+    }
+    let [lists, ..] = gateway.cost(|| drop(gateway.get(&path("other.avro")).ok()));
+    assert_eq!(lists, 0, "any other new name takes a HEAD");
+    let server = &gateway.store.world.server;
+    let before = server.stats().list;
+    gateway.get(&path("2.metadata.json")).ok();
+    eventually("the directory is listed", PATIENCE, || {
+        server.stats().list == before + 1
+    });
 }
 
 #[test]
