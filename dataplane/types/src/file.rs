@@ -86,6 +86,7 @@ impl FileRef {
     }
 
     /// For keeping: slices of a message would keep all of it in memory.
+    #[must_use]
     pub fn compact(self) -> FileRef {
         FileRef {
             key: Bytes::copy_from_slice(&self.key),

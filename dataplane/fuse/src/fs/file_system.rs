@@ -132,13 +132,12 @@ impl<B: Backing> Fs<B> {
     /// Makes this file system writable.
     pub(crate) async fn writable(self, with: Writable) -> anyhow::Result<Fs<B>> {
         let left_settings = Settings::read(&with.nodes);
-        let settings = match left_settings {
-            Some(settings) => settings,
-            None => {
-                let [has_cluster_locks, has_snapshots] = self.sharing().await?;
-                let sharing = [has_cluster_locks, has_snapshots || with.is_for_readers];
-                Settings::create(&with.nodes, sharing)?
-            }
+        let settings = if let Some(settings) = left_settings {
+            settings
+        } else {
+            let [has_cluster_locks, has_snapshots] = self.sharing().await?;
+            let sharing = [has_cluster_locks, has_snapshots || with.is_for_readers];
+            Settings::create(&with.nodes, sharing)?
         };
         let session = LockSession::new(self.namespace().master().clone(), settings.session);
         let (log, left) = with.log.unzip();
