@@ -85,12 +85,14 @@ impl Volume {
                 is_owed,
             )
         };
+        let at_name = self.shown_at(known.dir, &known.name);
+        let has_created = is_new && at_name.is_some_and(|it| it.serial() == serial);
         if is_owed {
             self.publish_locked(file, writers).await?;
             file.state().writers.clear();
         }
         self.namespace().catch_up().await?;
-        let present = self.unless_renamed(known, serial).await?;
+        let present = self.as_others_see(known, serial, has_created).await?;
         self.rename_locks(file, present.clone());
         file.state().share(Instant::now());
         let (locks, epoch) = {
@@ -106,6 +108,28 @@ impl Volume {
         session.set_lock(unlock).await?;
         file.state().may_be_taken = false;
         Ok(())
+    }
+
+    /// Like [`Volume::unless_renamed`], but another file that the masters have under the name counts before a draft.
+    /// `has_created`: other nodes could not see this file, so one that they have created meanwhile is meant to be the same.
+    async fn as_others_see(
+        &self,
+        file: LockedFile,
+        serial: Ino,
+        has_created: bool,
+    ) -> Result<LockedFile> {
+        let found = match self.vfs().lookup(file.dir, &file.name).await {
+            Err(error) if error.code.is_transient() => return Err(error),
+            found => found.ok().and_then(|it| it.value),
+        };
+        match found.filter(|it| !it.may_continue(serial)) {
+            Some(other) if has_created || other.serial == file.serial => Ok(LockedFile {
+                serial: other.serial,
+                ..file
+            }),
+            Some(_) => Ok(nameless(file.dir, file.serial)),
+            None => self.unless_renamed(file, serial).await,
+        }
     }
 
     /// Returns `file` with the `serial` that it has now, or without its name if that no longer leads to it.

@@ -151,6 +151,30 @@ fn a_stored_file_that_is_renamed_over_a_locked_one_is_free() {
 }
 
 #[test]
+fn a_new_lock_file_excludes_a_node_that_has_written_to_its_name() {
+    in_each_mode(|_, [mut one, mut other]| {
+        one.run(&format!("{OPEN}; flock(fd, LOCK_EX); os.write(fd, b'1')"));
+        other.run(&format!("write('file', b'2'); {OPEN}"));
+        for _ in 0..2 {
+            other.send("flock(fd, LOCK_EX | LOCK_NB)");
+            assert_eq!(other.answer().unwrap(), "EAGAIN");
+        }
+        one.run("flock(fd, LOCK_UN)");
+        other.run("flock(fd, LOCK_EX | LOCK_NB)");
+    });
+}
+
+#[test]
+fn a_file_that_replaces_a_locked_one_with_unsaved_writes_is_free() {
+    in_each_mode(|_, [mut one, mut other]| {
+        one.run("write('file', b'old')");
+        one.run(&format!("{OPEN}; flock(fd, LOCK_EX); os.write(fd, b'1')"));
+        other.run("os.remove('file'); write('file', b'new')");
+        other.run(&format!("{OPEN}; flock(fd, LOCK_EX | LOCK_NB)"));
+    });
+}
+
+#[test]
 fn a_file_that_has_taken_the_name_of_a_locked_one_is_free() {
     let node = Node::in_cluster(1, 2);
     let [mut one, mut other] = two_programs(&node, "back", &[]);
