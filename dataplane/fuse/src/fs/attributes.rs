@@ -9,7 +9,6 @@ use super::{
 use crate::inodes::Backing;
 use forebay_types::{
     Attr, Code, FileKind, Ino, SetAttr, XattrChange, XattrError, Xattrs, page::EXTENT_SIZE,
-    policy::READERS,
 };
 use forebay_vfs::Target;
 
@@ -102,7 +101,7 @@ impl<B: Backing> Fs<B> {
         let (Some(volume), Target::Inode(ino)) = (&self.volume_id, self.target(node).await?) else {
             return Err(missing());
         };
-        let answer = self.vfs.hosts(ino, volume.trim_suffix(READERS)).await;
+        let answer = self.vfs.hosts(ino, volume).await;
         if answer.extents.is_empty() {
             return Err(missing());
         }

@@ -87,8 +87,6 @@ pub(crate) struct Writable {
     pub(crate) log: Option<(DraftLog, Vec<Left>)>,
     /// The kernel has had another FUSE host.
     pub(crate) is_inherited: bool,
-    /// No program will write. Its readers take part in locks, and have snapshots whatever the options say.
-    pub(crate) is_for_readers: bool,
 }
 
 /// What a name leads to.
@@ -132,12 +130,9 @@ impl<B: Backing> Fs<B> {
     /// Makes this file system writable.
     pub(crate) async fn writable(self, with: Writable) -> anyhow::Result<Fs<B>> {
         let left_settings = Settings::read(&with.nodes);
-        let settings = if let Some(settings) = left_settings {
-            settings
-        } else {
-            let [has_cluster_locks, has_snapshots] = self.sharing().await?;
-            let sharing = [has_cluster_locks, has_snapshots || with.is_for_readers];
-            Settings::create(&with.nodes, sharing)?
+        let settings = match left_settings {
+            Some(settings) => settings,
+            None => Settings::create(&with.nodes, self.sharing().await?)?,
         };
         let session = LockSession::new(self.namespace().master().clone(), settings.session);
         let (log, left) = with.log.unzip();

@@ -25,7 +25,6 @@ mod one_winner;
 mod opens;
 pub(crate) mod program;
 mod provisioned;
-mod readers;
 mod renamed_elsewhere;
 mod replacement;
 mod restore;
