@@ -201,6 +201,18 @@ fn each_refusal_has_an_errno_that_programs_heed_and_a_reason() {
 }
 
 #[test]
+fn a_flush_outlasts_the_last_failure_of_a_store() {
+    let store = Store::bucket(BACK);
+    let _local = store.mount();
+    let last = Fault::new(Effect::AccessDenied).on(Op::Put).below("file");
+    let last = store.world.server.inject(last.times(1));
+    fs::write(store.world.at("file"), "content").unwrap();
+    store.world.fs(&["flush"], "");
+    assert_eq!(last.hits(), 1);
+    assert_eq!(store.get("file").unwrap(), b"content");
+}
+
+#[test]
 fn each_conflict_gets_a_copy_although_the_name_is_long_and_the_time_is_set() {
     let store = Store::bucket(THROUGH);
     let _local = store.mount();

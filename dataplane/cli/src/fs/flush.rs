@@ -11,12 +11,16 @@ const QUIET: Duration = Duration::from_secs(2);
 pub(super) async fn run(target: &Target) -> Result<(), Failure> {
     let found = target.resolve().await?;
     let namespace = target.namespace();
+    let (dir, name) = match found.attr.kind {
+        FileKind::Directory => (found.attr.ino, None),
+        _ => (found.parent, found.name.as_ref()),
+    };
     let mut flushed = pin!(async {
-        if found.attr.kind == FileKind::Directory {
-            namespace.flush(found.attr.ino, None).await
-        } else {
-            namespace.flush(found.parent, found.name.as_ref()).await
+        // The first failure may be that of a request from before its cause was fixed.
+        if namespace.flush(dir, name).await.is_err() {
+            return namespace.flush(dir, name).await;
         }
+        Ok(())
     });
     let flushed = if let Ok(flushed) = timeout(QUIET, &mut flushed).await {
         flushed
