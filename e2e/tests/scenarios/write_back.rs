@@ -14,6 +14,22 @@ use std::{
 };
 
 #[test]
+fn a_new_directory_shows_what_another_writer_has_stored_below_its_name() {
+    let store = Store::bucket(BACK);
+    store.put("other", b"");
+    let _local = store.mount();
+    assert_eq!(fs::read_dir(store.world.at("")).unwrap().count(), 1);
+    store.put("out/checkpoint", b"step 7");
+    let held = Fault::new(Effect::Hold).on(Op::Put);
+    let held = store.world.server.inject(held);
+    fs::create_dir_all(store.world.at("out")).unwrap();
+    let entries = fs::read_dir(store.world.at("out")).unwrap();
+    let names: Vec<_> = entries.map(|it| it.unwrap().file_name()).collect();
+    assert_eq!(names, ["checkpoint"]);
+    held.lift();
+}
+
+#[test]
 fn programs_go_on_while_the_store_is_down_and_it_gets_everything_later() {
     let [store, _] = Store::both(BACK);
     let at = |name: &str| store.world.at(name);
@@ -162,9 +178,8 @@ fn a_file_can_be_written_anew_while_it_is_stored() {
         .inject(Fault::new(Effect::Hold).on(Op::Put).times(1));
     fs::write(at("checkpoint"), noise(1, 100_000)).unwrap();
     assert!(held.wait_for_hits(1, PATIENCE));
-    let begun = Instant::now();
     fs::write(at("checkpoint"), noise(2, 100_000)).unwrap();
-    assert!(begun.elapsed() < Duration::from_secs(1));
+    assert_eq!(store.get("checkpoint"), None, "it has waited for the store");
     assert!(fs::read(at("checkpoint")).unwrap() == noise(2, 100_000));
     held.lift();
     store.assert_has("checkpoint", noise(2, 100_000));

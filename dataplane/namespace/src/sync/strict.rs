@@ -220,7 +220,7 @@ impl Sync {
 impl Sync {
     /// As [`Sync::directory`], but a strict directory is listed now.
     pub async fn directory_strictly(&self, dir: Ino, walker: Walker) -> Result<Duration> {
-        if self.scope(dir, Asker::Mount)? == Scope::Nothing || self.is_unsent(dir)? {
+        if self.scope(dir, Asker::Mount)? == Scope::Nothing {
             return self.directory(dir).await;
         }
         self.require_leader()?;
@@ -241,18 +241,6 @@ impl Sync {
             self.revalidate(dir, name, call).await?;
         }
         Ok(())
-    }
-
-    /// Whether a program has made a directory that the store has yet to get.
-    fn is_unsent(&self, dir: Ino) -> Result<bool> {
-        let state = self.context.dir_state(dir)?;
-        let row = state
-            .mount
-            .map(|mount| self.context.meta.outbox_row(mount, &state.prefix));
-        Ok(row
-            .transpose()?
-            .flatten()
-            .is_some_and(|row| row.is_untouched()))
     }
 
     /// As [`Sync::name`], but a strict name is compared now.
