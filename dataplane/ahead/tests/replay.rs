@@ -148,6 +148,7 @@ fn each_guess_about_bytes_pays_for_its_program() {
         (Guess::Stride, include_str!("patterns/series.txt"), 2),
         (Guess::Columns, include_str!("patterns/scan.txt"), 2),
         (Guess::Block, include_str!("patterns/lookups.txt"), 2),
+        (Guess::Block, include_str!("patterns/tpch.txt"), 3),
     ] {
         let (without, _) = replay_bytes(pattern, Some(guess));
         assert_pays(guess, replay_bytes(pattern, None), &without, factor);

@@ -1,9 +1,10 @@
 //! Plans the requests for the reads of one file.
 //!
 //! A read in a columnar file belongs to a run of [`columns`]. Any other belongs to one of the [`streams`], or else may be a
-//! step of one of the [`strides`]. A miss that none of them has foreseen may complete its block. [`whole`] says what
+//! step of one of the [`strides`]. A reader that misses all over gets whole [`blocks`]. [`whole`] says what
 //! is loaded before any read, and [`Pace`] when a request is sent again.
 
+mod blocks;
 mod columns;
 mod pace;
 mod streams;
@@ -13,6 +14,7 @@ pub mod whole;
 pub use pace::Pace;
 
 use crate::Guess;
+use blocks::Blocks;
 use columns::Runs;
 use forebay_types::{
     FileRef, PAGE_SIZE,
@@ -28,9 +30,6 @@ pub const MAX_REQUEST: u64 = 8 << 20;
 const FOOTER: u64 = 64 << 10;
 /// Bytes that a miss in a columnar file fetches at least. A shorter read is that of a header, and its data follows.
 const LEAST_MISS: u64 = 64 << 10;
-/// A block is completed once one part in this many is cached. Several requests were sent for that part, and the rest takes
-/// about as long as they did.
-const BLOCK_SHARE: u64 = 8;
 /// The largest window of a stream in bytes, with little and with much memory.
 const MAX_WINDOWS: [u64; 2] = [64 << 20, 512 << 20];
 
@@ -65,6 +64,7 @@ pub struct Planner {
     runs: Runs,
     streams: Streams,
     strides: Strides,
+    blocks: Blocks,
 }
 
 impl Planner {
@@ -77,6 +77,7 @@ impl Planner {
             runs: Runs::default(),
             streams: Streams::default(),
             strides: Strides::default(),
+            blocks: Blocks::default(),
         }
     }
 
@@ -94,17 +95,18 @@ impl Planner {
             self.plan(read, PAGE_SIZE, [], None, MAX_REQUEST)
         };
         let block = aligned(read.clone(), MAX_REQUEST, self.size);
-        if is_miss() && is_read_all_over(&block, cached) && cached.has_room() {
-            let around = [block.start..plan.wanted.start, plan.wanted.end..block.end];
-            return self.plan(
-                &plan.wanted,
-                PIECE_SIZE,
-                around,
-                Some(Guess::Block),
-                MAX_REQUEST,
-            );
-        }
-        plan
+        let limit = self.size.min(read.end + self.max_window);
+        let ahead = if is_miss() && self.blocks.missed(&block, cached) {
+            vec![block.start..plan.wanted.start, plan.wanted.end..block.end]
+        } else if let Some(next) = self.blocks.observe(read, limit)
+            && cached.has_room()
+        {
+            vec![next]
+        } else {
+            return plan;
+        };
+        let guess = Some(Guess::Block);
+        self.plan(&plan.wanted, PIECE_SIZE, ahead, guess, MAX_REQUEST)
     }
 
     /// Plans a read through a cache for a caller that reads on up to `end`.
@@ -200,14 +202,4 @@ fn split_of(bytes: Range<u64>) -> u64 {
     } else {
         MAX_REQUEST
     }
-}
-
-/// Whether enough of a block is cached, in at least two places. One place may be a single large column.
-fn is_read_all_over(block: &Range<u64>, cached: &impl Cached) -> bool {
-    let gaps = cached.absent(block.clone());
-    let missing: u64 = gaps.iter().map(|gap| gap.end - gap.start).sum();
-    let after_cached = gaps.iter().filter(|gap| gap.start > block.start).count();
-    let ends_cached = gaps.last().is_some_and(|gap| gap.end < block.end);
-    let length = block.end - block.start;
-    after_cached + usize::from(ends_cached) >= 2 && (length - missing) * BLOCK_SHARE >= length
 }
