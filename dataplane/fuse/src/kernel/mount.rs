@@ -23,6 +23,8 @@ use std::{
 /// Read-ahead of the mount; INIT can only lower the kernel's 128 KiB.
 /// It is also what a page fault reads around it, so it stays below a page of the cache (`docs/internals/reading.md`).
 const READ_AHEAD_KIB: u32 = 512;
+/// Bytes of the largest read. A reply of 1 MiB could not be spliced: with its header, it fits into no pipe without privilege.
+const MAX_READ: u32 = 512 << 10;
 /// Dead mounts that may lie on top of each other.
 const STALE: usize = 16;
 
@@ -116,9 +118,8 @@ pub(crate) fn mount_as_user(at: &Path, allow_other: bool, writable: bool) -> io:
         }
     }
     let options = format!(
-        "fsname=forebay,subtype=forebay,nosuid,nodev,noatime,default_permissions,{}{}{}",
+        "fsname=forebay,subtype=forebay,nosuid,nodev,noatime,default_permissions,max_read={MAX_READ},{}{}",
         if writable { "rw" } else { "ro" },
-        read_limit(writable),
         if allow_other { ",allow_other" } else { "" }
     );
     // It sends the device through the socket that this variable names.
@@ -164,9 +165,8 @@ pub(crate) fn mount_at(
     let flags = OFlags::RDWR | OFlags::CLOEXEC;
     let device = rustix::fs::open("/dev/fuse", flags, Mode::empty())?;
     let options = format!(
-        "fd={},rootmode=40000,user_id=0,group_id=0,default_permissions{}{}{context}",
+        "fd={},rootmode=40000,user_id=0,group_id=0,default_permissions,max_read={MAX_READ}{}{context}",
         device.as_raw_fd(),
-        read_limit(writable),
         if allow_other { ",allow_other" } else { "" }
     );
     let mut flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOATIME;
@@ -174,11 +174,6 @@ pub(crate) fn mount_at(
     let options = CString::new(options)?;
     rustix::mount::mount("forebay", at, "fuse.forebay", flags, options.as_c_str())?;
     Ok(device.into())
-}
-
-/// Writable mounts splice their reads, and 1 MiB with a header does not fit into the largest pipe that needs no privilege.
-fn read_limit(writable: bool) -> &'static str {
-    if writable { ",max_read=524288" } else { "" }
 }
 
 /// The mount option for an SELinux label, which must not be able to add other options.
