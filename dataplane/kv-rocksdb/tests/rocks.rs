@@ -175,12 +175,13 @@ fn many_range_deletions_do_not_slow_reads_down() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     let read = |label: &str| {
-        let began = std::time::Instant::now();
+        let began = cpu_time();
         for n in 0..2000_u32 {
             store.get(&n.to_be_bytes()).unwrap();
         }
-        println!("{label}: {:?}", began.elapsed());
-        began.elapsed()
+        let spent = cpu_time().saturating_sub(began);
+        println!("{label}: {spent:?}");
+        spent
     };
     for n in 0..2000_u32 {
         store
@@ -200,4 +201,10 @@ fn many_range_deletions_do_not_slow_reads_down() {
         after < before * 20 + std::time::Duration::from_millis(50),
         "{before:?} {after:?}"
     );
+}
+
+/// That of this thread, which other load does not change.
+fn cpu_time() -> std::time::Duration {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    time.try_into().unwrap()
 }

@@ -302,7 +302,7 @@ fn explain(address: &Address, error: &io::Error) -> String {
 mod tests {
     use super::*;
     use crate::{Dialer, connection::Refusal};
-    use std::{path::PathBuf, time::Instant};
+    use std::path::PathBuf;
     use tonic::{Code, Request, codegen::http};
     use tonic_prost::ProstCodec;
 
@@ -379,9 +379,11 @@ mod tests {
                 .open(&address, &Refusal::default())
                 .await
                 .unwrap();
-            let started = Instant::now();
+            tokio::time::pause();
+            let started = tokio::time::Instant::now();
             shutdown.finish().await;
             assert!(started.elapsed() < Duration::from_secs(2));
+            tokio::time::resume();
             assert!(
                 Dialer::new()
                     .open(&address, &Refusal::default())

@@ -199,7 +199,8 @@ fn a_million_keys_are_paged_fast() {
             .unwrap();
     }
     let server = S3Server::start(memory, None).unwrap();
-    let begun = Instant::now();
+    let cpu_time = || rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
+    let begun = cpu_time();
     let top = ask(&server, "GET", "/bucket?list-type=2&delimiter=%2F", &[]);
     assert_eq!(
         between(&top.text(), "<Prefix>", "</Prefix>")[1..],
@@ -228,10 +229,7 @@ fn a_million_keys_are_paged_fast() {
         &[],
     );
     assert_eq!(next.keys(), ["d1/0903001", "d1/0903004"]);
-    assert!(
-        begun.elapsed() < Duration::from_secs(2),
-        "no page walks all keys"
-    );
+    assert!((cpu_time() - begun).tv_sec < 2, "no page walks all keys");
 }
 
 #[test]

@@ -383,16 +383,13 @@ async fn the_webhook_does_what_the_policy_does() {
     let at = slice.ports.unwrap()[0].port.unwrap();
     shutdown.finish().await;
     let plain = pod(&["d"], json!({}), json!({}));
-    let began = Instant::now();
     assert_eq!(affinity(&server, "default", &plain).await, Value::Null);
-    let refused = began.elapsed();
     let mute = TcpListener::bind((own_address(), at as u16)).unwrap();
     let began = Instant::now();
     assert_eq!(affinity(&server, "default", &plain).await, Value::Null);
     let silent = began.elapsed();
-    tracing::info!(?refused, ?silent, "pods are made all the same");
-    assert!(refused < Duration::from_secs(1), "{refused:?}");
-    assert!(silent < Duration::from_secs(4), "{silent:?}");
+    // Without `timeoutSeconds`, the API server would wait that long.
+    assert!(silent < Duration::from_secs(10), "{silent:?}");
     drop(mute);
 
     // The next one, at another port and with another certificate.

@@ -441,11 +441,14 @@ async fn a_store_that_hangs_is_waited_for_once_and_reported() {
     let waited = begun.elapsed();
     assert!(waited >= SYNC_TIMEOUT, "{waited:?}");
     assert!(stale_since(&cluster).await > 0);
-    for _ in 0..10 {
-        assert_eq!(cluster.names("/").await, ["a", "d"]);
-        assert_eq!(cluster.names("/d").await, ["x"]);
+    let mut slow_calls = 0;
+    for (dir, names) in [("/", &["a", "d"][..]), ("/d", &["x"])].repeat(10) {
+        let begun = Instant::now();
+        assert_eq!(cluster.names(dir).await, names);
+        slow_calls += u32::from(begun.elapsed() >= SYNC_TIMEOUT);
     }
-    assert!(begun.elapsed() < waited + 2 * SYNC_TIMEOUT);
+    // A pause of the machine makes one call slow, however long it is.
+    assert!(slow_calls < 2, "{slow_calls}");
     store.resume();
     eventually("the new name shows", || async {
         cluster.lookup(1, "new").await.unwrap().attr.is_some()

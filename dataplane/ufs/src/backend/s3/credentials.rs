@@ -255,9 +255,9 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_machine_without_an_identity_service_says_so_soon() {
-        let started = Instant::now();
+        let started = tokio::time::Instant::now();
         // Nobody listens on port 1.
         let unreachable = "http://127.0.0.1:1";
         let variables = [("AWS_EC2_METADATA_SERVICE_ENDPOINT", unreachable)];
