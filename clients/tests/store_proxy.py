@@ -2,7 +2,8 @@
 
 It delays each request, and appends its time, method and target to LOG. It does not parse HTTP,
 which would make it slower than the servers that are measured: S3 clients do not pipeline, so a
-request line is always at the start of what a connection delivers next.
+request line is always at the start of what a connection delivers next. In any other protocol, it
+delays each block from a client, without holding up the next one.
 
 Before it forwards a block in either direction, it appends the size of the block to SIZES.
 RATE limits each direction of each connection, in bytes per second; 0 is no limit. Sizes and limit
@@ -18,6 +19,7 @@ import sys
 import threading
 import time
 from contextlib import suppress
+from queue import SimpleQueue
 
 REQUEST = re.compile(rb"([A-Z]+ /\S*) HTTP/1\.1\r\n")
 BLOCK = 1 << 20
@@ -56,6 +58,32 @@ def forward_requests(
         store.shutdown(socket.SHUT_RDWR)
 
 
+def delay_blocks(client: socket.socket, store: socket.socket, delay: float) -> None:
+    # When each block is due. An empty one is the last.
+    blocks: SimpleQueue[tuple[float, bytes]] = SimpleQueue()
+
+    def deliver() -> None:
+        with suppress(OSError):
+            while (due := blocks.get())[1]:
+                time.sleep(max(due[0] - time.monotonic(), 0))
+                store.sendall(due[1])
+            store.shutdown(socket.SHUT_RDWR)
+
+    delivery = threading.Thread(target=deliver)
+    delivery.start()
+    with suppress(OSError):
+        while block := client.recv(BLOCK):
+            blocks.put((time.monotonic() + delay, block))
+    blocks.put((0, b""))
+    delivery.join()
+
+
+def is_http(client: socket.socket) -> bool:
+    with suppress(OSError):
+        return bool(REQUEST.match(client.recv(1 << 16, socket.MSG_PEEK)))
+    return False
+
+
 def forward_responses(store: socket.socket, client: socket.socket, sizes: int, rate: int) -> None:
     throttle = Throttle(rate)
     outlet, inlet = os.pipe()
@@ -79,7 +107,10 @@ def serve(client: socket.socket, port: int, delay: float, log: int, sizes: int, 
             end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         responses = threading.Thread(target=forward_responses, args=[store, client, sizes, rate])
         responses.start()
-        forward_requests(client, store, delay, log, sizes, rate)
+        if delay and not is_http(client):
+            delay_blocks(client, store, delay)
+        else:
+            forward_requests(client, store, delay, log, sizes, rate)
         responses.join()
 
 

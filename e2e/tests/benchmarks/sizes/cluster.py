@@ -16,7 +16,7 @@ from pathlib import Path
 from daemons import get, kill, spawn
 from testbed import Proxy, Testbed
 
-from . import slow_link, store
+from . import store
 from .certificates import Authority
 from .machine import GIB, MIB, Cgroup
 from .process import PATIENCE_SECONDS, Process, until
@@ -135,8 +135,7 @@ class Cluster:
             self.links.append(self._bed.proxy(listen, rate=link))
             advertise = self.links[-1].endpoint.removeprefix("http://")
         if delay_ms is not None:
-            command = [sys.executable, slow_link.__file__, advertise.rpartition(":")[2]]
-            advertise = "127.0.0.1:" + self._bed.start([*command, str(delay_ms)], r"^\d+").found
+            advertise = self._bed.proxy(advertise, delay_ms).endpoint.removeprefix("http://")
         node = self._bed.directory("node")
         self._sockets.append(node / "socket")
         worker = self._start(
