@@ -30,23 +30,12 @@ struct Args {
     /// Only these scenarios
     #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(SCENARIOS.iter().chain(ON_REQUEST).map(|scenario| scenario.name)))]
     only: Vec<String>,
-    /// Only every Nth scenario, starting with the Kth
-    #[arg(long, value_name = "K/N", value_parser = parse_part, conflicts_with_all = ["only", "release"])]
-    part: Option<(usize, usize)>,
     /// Test only the upgrade from the release that `scripts/build-revision` has put into DIR, which is named after its version
     #[arg(long, value_name = "DIR", conflicts_with_all = ["existing", "only"])]
     release: Option<PathBuf>,
     /// Where the cluster lies [default: ~/.cache/forebay/cluster]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-}
-
-fn parse_part(text: &str) -> Result<(usize, usize), &'static str> {
-    let numbers = text.split_once('/');
-    numbers
-        .and_then(|(part, parts)| Some((part.parse().ok()?, parts.parse().ok()?)))
-        .filter(|(part, parts)| (1..=*parts).contains(part))
-        .ok_or("use two numbers such as 2/6, the first from 1 to the second")
 }
 
 fn main() -> ExitCode {
@@ -80,10 +69,7 @@ impl Args {
             None => SCENARIOS,
         };
         let is_named = move |scenario: &&Scenario| self.only.iter().any(|it| it == scenario.name);
-        let (part, parts) = self.part.unwrap_or((1, 1));
         all.iter()
-            .skip(part - 1)
-            .step_by(parts)
             .filter(move |scenario| self.only.is_empty() || is_named(scenario))
             .chain(ON_REQUEST.iter().filter(is_named))
     }
