@@ -12,6 +12,7 @@ from testbed import testbed
 
 SIZE = 4096
 PER_DIRECTORY = 1_000
+MOUNTS = {"frozen": "frozen=v1", "read-only": "write=off", "writable": "write=back"}
 
 
 def read_from_disks() -> int:
@@ -44,6 +45,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--files", type=int, default=200_000)
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("mounts", nargs="*", choices=MOUNTS)
     arguments = parser.parse_args()
     names = [f"{n // PER_DIRECTORY}/{n}" for n in range(arguments.files)]
     few, many = (f"{count:,} files" for count in (len(names) // 10, len(names)))
@@ -54,9 +56,9 @@ def main() -> None:
             (store / name).parent.mkdir(exist_ok=True)
             (store / name).write_bytes(random.randbytes(SIZE))
         measure("native", store, names, arguments.rounds)
-        for what, mode in ("read-only", "off"), ("writable", "back"):
+        for what in arguments.mounts or MOUNTS:
             with testbed() as bed:
-                bed.local(what, store, f"write={mode}", cache="8GiB")
+                bed.local(what, store, MOUNTS[what], cache="8GiB")
                 bed.forebay("fs", "load", "--json", bed.claims / what)
                 os.sync()
                 measure(what, bed.claims / what, names, arguments.rounds)
