@@ -377,7 +377,7 @@ mod tests {
         let resolve = || v1::Call {
             what: Some(CallKind::Resolve(v1::ResolveRequest {
                 path: vec![b'x'; 300 << 10].into(),
-                ino: 0,
+                ..Default::default()
             })),
             ..v1::Call::default()
         };

@@ -449,6 +449,14 @@ impl Namespace {
         Ok(Resolved { attr, parent, name })
     }
 
+    /// An inode with the name that it has or had last, unless that was in a directory which is gone.
+    pub fn resolve_last_name(&self, ino: Ino) -> Result<Resolved> {
+        let attr = self.meta.attr(ino)?.ok_or_else(|| unknown(ino))?;
+        let (parent, name) = self.meta.last_parent(ino)?.unzip();
+        let parent = parent.unwrap_or(Ino::ROOT);
+        Ok(Resolved { attr, parent, name })
+    }
+
     /// What a worker needs to fetch the file. A replaced or removed file is available only to clients that have
     /// it open.
     pub fn file(&self, ino: Ino, open: bool) -> Result<FileRef> {

@@ -227,7 +227,14 @@ async fn resolve(master: &Master, path: &str) -> Result<Ino, Failure> {
     let path = bytes::Bytes::copy_from_slice(path.as_bytes());
     let ask = || {
         let (calls, path) = (master.calls(), path.clone());
-        async move { calls.resolve(ResolveRequest { path, ino: 0 }).await }
+        async move {
+            calls
+                .resolve(ResolveRequest {
+                    path,
+                    ..Default::default()
+                })
+                .await
+        }
     };
     let found = master.retrying("resolve", ask).await?;
     let attr = found.attr.unwrap_or_default();

@@ -77,6 +77,7 @@ pub(super) async fn later(namespace: &Namespace, what: Request) -> Result<Respon
                     }
                     resolved => resolved?,
                 },
+                ino if resolve.may_be_orphan => namespace.resolve_last_name(Ino(ino))?,
                 ino => namespace.resolve_inode(Ino(ino))?,
             };
             Ok(Response::Resolve(Box::new(v1::ResolveResponse {

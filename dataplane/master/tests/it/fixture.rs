@@ -157,7 +157,7 @@ impl Cluster {
     pub(crate) async fn resolve(&self, path: &str) -> Option<v1::Attr> {
         let request = v1::ResolveRequest {
             path: path.as_bytes().to_vec().into(),
-            ino: 0,
+            ..Default::default()
         };
         match self.calls.resolve(request).await {
             Ok(found) => found.attr,
@@ -174,7 +174,7 @@ impl Cluster {
     pub(crate) async fn try_names(&self, path: &str) -> Result<Vec<String>, Status> {
         let request = v1::ResolveRequest {
             path: path.as_bytes().to_vec().into(),
-            ino: 0,
+            ..Default::default()
         };
         let found = self.calls.resolve(request).await?;
         let ino = found.attr.unwrap().ino;

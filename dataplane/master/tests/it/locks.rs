@@ -154,7 +154,11 @@ async fn resolve(client: &Client, path: &'static str) -> Ino {
     let ino = 0;
     let found = client
         .calls()
-        .resolve(v1::ResolveRequest { path, ino })
+        .resolve(v1::ResolveRequest {
+            path,
+            ino,
+            ..Default::default()
+        })
         .await;
     Ino(found.unwrap().attr.unwrap().ino)
 }

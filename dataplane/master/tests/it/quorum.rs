@@ -417,7 +417,7 @@ async fn spread_reads_see_every_change_and_go_to_the_leader_when_a_voter_dies() 
     let ask = |voter: Voter| async move {
         let request = v1::ResolveRequest {
             path: "/d/a".into(),
-            ino: 0,
+            ..Default::default()
         };
         voter.calls().resolve(request).await
     };
@@ -447,7 +447,7 @@ async fn a_store_that_is_away_keeps_no_master_of_several_from_its_work() {
     let found = client.ask("resolve", |voter: Voter| async move {
         let request = v1::ResolveRequest {
             path: "/d/a".into(),
-            ino: 0,
+            ..Default::default()
         };
         voter.calls().resolve(request).await
     });

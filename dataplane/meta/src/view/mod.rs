@@ -386,6 +386,17 @@ impl Meta {
         Ok(way.and_then(|way| way.into_iter().next()))
     }
 
+    /// As `parent`, but also for an orphan whose directory is still in the tree.
+    pub fn last_parent(&self, ino: Ino) -> Result<Option<(Ino, Name)>> {
+        let row = self.row(self.inner(ino))?;
+        let Some(place) = row.as_ref().and_then(|row| row.place.as_ref()) else {
+            return Ok(None);
+        };
+        let is_in_root = place.parent == self.inner(Ino::ROOT);
+        let dir = if is_in_root { Ino::ROOT } else { place.parent };
+        Ok(self.ancestors(dir)?.map(|_| (dir, place.name.clone())))
+    }
+
     /// Absolute path of an inode in the tree; `None` for orphans and unknown inodes.
     pub fn path(&self, ino: Ino) -> Result<Option<Vec<u8>>> {
         let Some(way) = self.ancestors(ino)? else {

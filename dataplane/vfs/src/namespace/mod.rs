@@ -244,14 +244,30 @@ impl Namespace {
     /// Resolves an absolute path, in one question to the masters however deep it is. Missing names are strict.
     pub async fn resolve(&self, path: &Bytes) -> Result<Resolved> {
         let path = path.clone();
-        self.ask_resolve(v1::ResolveRequest { path, ino: 0 }).await
+        self.ask_resolve(v1::ResolveRequest {
+            path,
+            ..Default::default()
+        })
+        .await
     }
 
     /// An inode with the first of its names. `NotFound`: it has none.
     pub async fn resolve_inode(&self, ino: Ino) -> Result<Resolved> {
-        let path = Bytes::new();
-        let ino = ino.0;
-        self.ask_resolve(v1::ResolveRequest { path, ino }).await
+        self.resolve_number(ino, false).await
+    }
+
+    /// As `resolve_inode`, but a file that was replaced or removed has its last name. `NotFound`: the masters have forgotten it.
+    pub(crate) async fn resolve_last_name(&self, ino: Ino) -> Result<Resolved> {
+        self.resolve_number(ino, true).await
+    }
+
+    async fn resolve_number(&self, ino: Ino, may_be_orphan: bool) -> Result<Resolved> {
+        let request = v1::ResolveRequest {
+            path: Bytes::new(),
+            ino: ino.0,
+            may_be_orphan,
+        };
+        self.ask_resolve(request).await
     }
 
     async fn ask_resolve(&self, request: v1::ResolveRequest) -> Result<Resolved> {

@@ -126,11 +126,11 @@ impl Volume {
         let place = match self.drafts.get(on.id) {
             _ if on.is_local => None,
             Some(draft) => draft.place(),
-            None => match self.namespace().resolve_inode(on.ino).await {
+            // Another node may have written a later version, which has the name now.
+            None => match self.namespace().resolve_last_name(on.ino).await {
                 Ok(found) => found.name.map(|name| (found.parent, name)),
                 Err(error) if error.code.is_transient() => return Err(error),
-                // A file that the masters have forgotten can still be locked.
-                Err(_) => None,
+                Err(_) => return Err(self.vfs().stale(on.ino)),
             },
         };
         let serial = on.serial;

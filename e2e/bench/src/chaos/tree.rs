@@ -46,7 +46,7 @@ impl Tree {
                 calls
                     .resolve(ResolveRequest {
                         path: TOP.into(),
-                        ino: 0,
+                        ..Default::default()
                     })
                     .await
             }

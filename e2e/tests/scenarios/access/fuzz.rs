@@ -70,7 +70,7 @@ fn fuzz_calls_of_a_node() {
         What::GetAttr(v1::GetAttrRequest { ino }),
         What::Resolve(v1::ResolveRequest {
             path: "/ml/data/own/../other/secret".into(),
-            ino: 0,
+            ..Default::default()
         }),
         What::OpenFile(Box::new(v1::OpenFileRequest {
             ino,

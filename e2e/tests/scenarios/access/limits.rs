@@ -144,7 +144,7 @@ fn a_flood_of_one_tenant_does_not_delay_another_on_the_same_stream() {
             .calls()
             .resolve(v1::ResolveRequest {
                 path: path.into(),
-                ino: 0,
+                ..Default::default()
             })
             .await
             .unwrap();

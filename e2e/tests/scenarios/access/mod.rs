@@ -130,7 +130,7 @@ impl Scene {
     fn resolve(&self, caller: &Master, path: &str) -> Result<u64, Code> {
         let request = v1::ResolveRequest {
             path: path.to_owned().into(),
-            ino: 0,
+            ..Default::default()
         };
         Ok(self
             .call(async || caller.calls().resolve(request).await)?

@@ -195,6 +195,21 @@ fn a_file_that_has_taken_the_name_of_a_locked_one_is_free() {
 }
 
 #[test]
+fn the_first_lock_of_a_reader_counts_although_another_node_has_written_the_file() {
+    in_each_mode(|_, [mut one, mut other]| {
+        one.run("from fcntl import *; write('file', b'old')");
+        other.run("from fcntl import *; fd = os.open('file', os.O_RDONLY)");
+        one.run("write('file', b'new'); fd = os.open('file', os.O_RDWR); flock(fd, LOCK_EX)");
+        other.run("assert open('file').read() == 'new'");
+        assert_eq!(answer(&mut other, "flock(fd, LOCK_SH | LOCK_NB)"), "EAGAIN");
+        one.run("os.close(fd)");
+        other.run("flock(fd, LOCK_SH); assert os.pread(fd, 9, 0) == b'new'");
+        one.end();
+        other.end();
+    });
+}
+
+#[test]
 fn flock_excludes_snapshot_readers_and_local_locks_exclude_no_other_node() {
     for (option, expected) in [
         (("readers", "snapshot"), "EAGAIN"),

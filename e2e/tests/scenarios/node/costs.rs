@@ -174,7 +174,7 @@ fn a_marker_is_published_after_its_data() {
     let [part, marker] = ["/ns/x/d/part", "/ns/x/d/_SUCCESS"].map(|path| {
         let request = ResolveRequest {
             path: path.into(),
-            ino: 0,
+            ..Default::default()
         };
         node.runtime
             .block_on(async { node.master.calls().resolve(request).await })
