@@ -15,7 +15,7 @@ use crate::{
     volume::{
         Volume, VolumeId,
         flag::{Flag, Flags},
-        record::{Pod, Record},
+        record::{Pod, Record, staging_for_readers},
         store::Store,
     },
 };
@@ -88,11 +88,18 @@ impl Driver {
 
     /// `NodeUnstageVolume`.
     pub async fn unstage(&self, id: &VolumeId, staging: PathBuf) -> Result<(), Error> {
+        if let Some(readers) = self.readers_of(id) {
+            let staging = staging_for_readers(&staging);
+            self.unstage_one(readers.id(), staging).await?;
+        }
+        self.unstage_one(id, staging).await
+    }
+
+    async fn unstage_one(&self, id: &VolumeId, staging: PathBuf) -> Result<(), Error> {
         let volume = id.clone();
         self.alone(id, Kubelet, "unstage", async move |driver: Driver| {
             let record = driver.store.get(&volume);
-            let table = table()?;
-            let actions = plan::unstage(&volume, &staging, record.as_ref(), &table)?;
+            let actions = plan::unstage(&volume, &staging, record.as_ref(), &table()?)?;
             driver.carry_out(actions).await
         })
         .await
@@ -131,11 +138,9 @@ impl Driver {
         pod: Option<Pod>,
         group: Option<u32>,
     ) -> Result<(), Error> {
-        if let Some(record) = self
-            .store
-            .get(id)
-            .filter(|record| !record.targets.contains_key(&target))
-        {
+        let staged = self.store.get(id);
+        let published = self.record_at(id, &target);
+        if let Some(record) = staged.as_ref().filter(|_| published.is_none()) {
             if let Some(why) = self.api.annotation(&record.volume, ACCESS_ENDED).await {
                 return Err(plan::Refusal::Precondition(why).into());
             }
@@ -159,12 +164,21 @@ impl Driver {
                 done => done?,
             }
         }
-        let volume = id.clone();
+        let is_reader = match published {
+            Some(record) => record.id() != id,
+            None => flags.contains(&Flag::Ro) && self.may_have_readers(staged.as_ref()).await?,
+        };
+        let group = group.or(staged.as_ref().and_then(|it| it.group));
+        let readers = staged.filter(|it| is_reader && it.staging == staging);
+        let readers = readers.and_then(|it| it.for_readers());
+        let staging = readers.as_ref().map_or(staging, |it| it.staging.clone());
+        let mount = readers.as_ref().map_or(id, Record::id).clone();
+        let volume = mount.clone();
         let who = pod.as_ref().map_or_default(Pod::to_string);
         let entry = Entry::new(who, "mount volume", id);
-        let done = self.alone(id, Kubelet, "publish", async move |driver: Driver| {
+        let done = self.alone(&mount, Kubelet, "publish", async move |driver: Driver| {
             let volumes = driver.host.volumes().await?;
-            let mut record = driver.store.get(&volume);
+            let mut record = driver.store.get(&volume).or(readers);
             if let Some(record) = &mut record {
                 record.pods.extend(pod.map(|pod| (target.clone(), pod)));
                 record.group = group.or(record.group);
@@ -190,9 +204,11 @@ impl Driver {
 
     /// `NodeUnpublishVolume`.
     pub async fn unpublish(&self, id: &VolumeId, target: PathBuf) -> Result<(), Error> {
-        let volume = id.clone();
-        let record = self.store.get(id);
-        if let Some(record) = record.as_ref().filter(|record| record.volume.writable) {
+        let published = self.record_at(id, &target);
+        let mount = published.as_ref().map_or(id, Record::id).clone();
+        let volume = mount.clone();
+        let writers = self.store.get(id).filter(|_| mount == *id);
+        if let Some(record) = writers.filter(|record| record.volume.writable) {
             match self.host.await_uploads(&record.volume, &target).await {
                 // The workers store what is left.
                 Err(error @ Error::NoHost(_)) => {
@@ -201,9 +217,9 @@ impl Driver {
                 done => done?,
             }
         }
-        let who = record.and_then(|record| Some(record.pods.get(&target)?.to_string()));
+        let who = published.and_then(|record| Some(record.pods.get(&target)?.to_string()));
         let entry = Entry::new(who.unwrap_or_default(), "unmount volume", id);
-        let done = self.alone(id, Kubelet, "unpublish", async move |driver: Driver| {
+        let done = self.alone(&mount, Kubelet, "unpublish", async move |driver: Driver| {
             let record = driver.store.get(&volume);
             let actions = plan::unpublish(&target, record.as_ref());
             driver.carry_out(actions).await
@@ -377,8 +393,28 @@ impl Driver {
 
     /// Whether the kubelet has been told that the volume is at `path`.
     pub fn is_at(&self, id: &VolumeId, path: &Path) -> bool {
-        let record = self.store.get(id);
-        record.is_some_and(|r| r.staging == path || r.targets.contains_key(path))
+        self.record_at(id, path).is_some()
+            || self.store.get(id).is_some_and(|it| it.staging == path)
+    }
+
+    /// The record of a volume, or of its mount for readers, that has a target.
+    fn record_at(&self, id: &VolumeId, target: &Path) -> Option<Record> {
+        let mut records = self.store.get(id).into_iter().chain(self.readers_of(id));
+        records.find(|record| record.targets.contains_key(target))
+    }
+
+    /// Whether the locks of a volume would count in a mount for readers.
+    async fn may_have_readers(&self, staged: Option<&Record>) -> Result<bool, Error> {
+        let Some(staged) = staged.filter(|it| it.volume.writable) else {
+            return Ok(false);
+        };
+        let volumes = self.host.volumes().await?;
+        let state = volumes.get(staged.id());
+        Ok(state.is_some_and(|it| it.has_cluster_locks))
+    }
+
+    fn readers_of(&self, id: &VolumeId) -> Option<Record> {
+        self.store.get(&id.for_readers()?)
     }
 }
 

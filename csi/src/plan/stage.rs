@@ -3,6 +3,7 @@
 use super::{Action, Refusal, Seen, restage};
 use crate::volume::{Volume, VolumeId, record::Record};
 use forebay_service::mount_table::MountTable;
+use forebay_types::policy::READERS;
 use std::path::{Path, PathBuf};
 
 /// Mounts `volume` at `staging`.
@@ -79,11 +80,16 @@ pub fn unstage(
         }
         require_unpublished(record, table)?;
     }
-    Ok(vec![
+    let mut actions = vec![
         // A FUSE host that has gone must not keep pods from ending; when it comes back with the
         // volume, that is an orphan.
         Action::TryDetach(id.clone()),
         Action::Unmount(staging.to_owned()),
-        Action::Forget(id.clone()),
-    ])
+    ];
+    // The kubelet removes only the directory that it has named.
+    if id.as_str().ends_with(READERS) {
+        actions.push(Action::RemoveDir(staging.to_owned()));
+    }
+    actions.push(Action::Forget(id.clone()));
+    Ok(actions)
 }

@@ -4,7 +4,7 @@ pub mod flag;
 pub mod record;
 pub mod store;
 
-use forebay_types::Addresses;
+use forebay_types::{Addresses, policy::READERS};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::HashMap,
@@ -24,6 +24,11 @@ impl VolumeId {
     /// As text.
     pub fn as_str(&self) -> &str {
         &self.0
+    }
+
+    /// The id of its [mount for readers](record::Record::for_readers). `None`: that would be too long.
+    pub fn for_readers(&self) -> Option<VolumeId> {
+        VolumeId::try_from(format!("{self}{READERS}")).ok()
     }
 }
 

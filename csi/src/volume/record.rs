@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, HashMap},
     fmt,
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
 /// One volume: written before anything is done for it, removed after everything is undone.
@@ -54,6 +54,11 @@ impl Pod {
     }
 }
 
+/// Where a volume that is staged at `staging` has its [mount for readers](Record::for_readers).
+pub fn staging_for_readers(staging: &Path) -> PathBuf {
+    staging.with_added_extension("readers")
+}
+
 impl Record {
     /// A volume that no pod uses yet.
     pub fn staged(volume: Volume, staging: PathBuf) -> Record {
@@ -64,6 +69,16 @@ impl Record {
             pods: BTreeMap::new(),
             group: None,
         }
+    }
+
+    /// A second mount of a writable volume, for the pods that only read. The kernel cannot leave passthrough when a program
+    /// starts to write, so the first mount has none.
+    pub fn for_readers(&self) -> Option<Record> {
+        let volume = Volume {
+            id: self.id().for_readers().filter(|_| self.volume.writable)?,
+            ..self.volume.clone()
+        };
+        Some(Record::staged(volume, staging_for_readers(&self.staging)))
     }
 
     /// The name of the volume.

@@ -31,6 +31,9 @@ pub(crate) enum Kind {
     Fuse,
 }
 
+/// The id of a volume that has local locks.
+pub(crate) const LOCAL_LOCKS: &str = "local-locks";
+
 struct Served {
     volume: Volume,
     fault: String,
@@ -253,6 +256,7 @@ impl FuseHost for Service {
             volume: Some(served.volume.clone()),
             fault: served.fault.clone(),
             stale: served.stale,
+            has_cluster_locks: served.volume.writable && served.volume.id != LOCAL_LOCKS,
         });
         let volumes = volumes.collect();
         Ok(Response::new(VolumesResponse { volumes }))

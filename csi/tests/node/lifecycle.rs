@@ -100,6 +100,64 @@ fn a_staged_volume_becomes_writable_for_the_next_pod() {
 }
 
 #[test]
+fn the_readers_of_a_writable_volume_share_a_mount_of_their_own() {
+    let name = "lifecycle::the_readers_of_a_writable_volume_share_a_mount_of_their_own";
+    privately(name, async |world| {
+        let mut node = world.begin(Kind::Memory).await;
+        let mut stage = world.stage_request("v");
+        stage.volume_capability = Some(capability(Mode::MultiNodeMultiWriter, &[]));
+        let context = &mut stage.volume_context;
+        context.insert("writable".to_owned(), "true".to_owned());
+        node.node_stage_volume(stage.clone()).await.unwrap();
+        let pods = [
+            ("pods/a", "staging-v.readers"),
+            ("pods/b", "staging-v.readers"),
+            ("pods/writer", "staging-v"),
+        ];
+        // The kubelet may repeat a call.
+        for (pod, staging) in [pods, pods].concat() {
+            let mut request = world.publish_request("v", pod, &[]);
+            request.readonly = pod != "pods/writer";
+            request.volume_capability = stage.volume_capability.clone();
+            request.volume_context = stage.volume_context.clone();
+            node.node_publish_volume(request).await.unwrap();
+            assert!(world.shows(pod, staging), "{pod}");
+        }
+        assert_eq!(world.host().volumes().len(), 2);
+
+        for (pod, _) in pods {
+            let refused = world.unstage("v").await.unwrap_err();
+            assert_eq!(refused.code(), Code::FailedPrecondition);
+            world.unpublish("v", pod).await.unwrap();
+        }
+        world.unstage("v").await.unwrap();
+        assert!(world.host().volumes().is_empty());
+        assert!(!world.path("staging-v.readers").exists());
+    });
+}
+
+#[test]
+fn readers_share_the_mount_of_the_writers_if_its_locks_are_local() {
+    let name = "lifecycle::readers_share_the_mount_of_the_writers_if_its_locks_are_local";
+    privately(name, async |world| {
+        let id = crate::fake_host::LOCAL_LOCKS;
+        let mut node = world.begin(Kind::Memory).await;
+        let mut stage = world.stage_request(id);
+        stage.volume_capability = Some(capability(Mode::MultiNodeMultiWriter, &[]));
+        let context = &mut stage.volume_context;
+        context.insert("writable".to_owned(), "true".to_owned());
+        node.node_stage_volume(stage.clone()).await.unwrap();
+        let mut request = world.publish_request(id, "pods/a", &[]);
+        request.readonly = true;
+        request.volume_capability = stage.volume_capability;
+        request.volume_context = stage.volume_context;
+        node.node_publish_volume(request).await.unwrap();
+        assert!(world.shows("pods/a", &format!("staging-{id}")));
+        assert_eq!(world.host().volumes().len(), 1);
+    });
+}
+
+#[test]
 fn a_sub_path_is_the_root_of_the_mount() {
     privately(
         "lifecycle::a_sub_path_is_the_root_of_the_mount",

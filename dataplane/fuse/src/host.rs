@@ -88,6 +88,7 @@ impl FuseHost {
                     nodes: memory_file(None, "nodes", "").await?,
                     log: None,
                     is_inherited: false,
+                    is_for_readers: false,
                 };
                 fs = fs.writable(with).await?;
             }

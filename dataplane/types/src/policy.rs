@@ -11,6 +11,8 @@ pub const GATEWAYS: &str = "gateway:";
 pub const ACCESS_ENDED: &str = "forebay.io/access-ended";
 /// The annotation of a PersistentVolume whose Dataset is not ready, with the reason.
 pub const NOT_READY: &str = "forebay.io/not-ready";
+/// Follows the id of a writable volume in that of its second mount on a node, for the pods that only read.
+pub const READERS: &str = ".readers";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessPolicy {

@@ -226,6 +226,12 @@ impl Vfs {
         Ok(opened.keep())
     }
 
+    /// Whether the first bytes of a file are these.
+    pub async fn starts_with(self: &Arc<Vfs>, ino: Ino, start: &[u8]) -> Result<bool> {
+        let file = self.open_file(ino, true).await?;
+        Ok(Bytes::from(file.read(0..start.len() as u64).await?) == start)
+    }
+
     /// The mount of a directory, and what the keys of its files begin with.
     pub(crate) async fn keys_in(&self, dir: Ino) -> Result<(MountId, Bytes)> {
         // Where the under store would have a new file tells where it has the directory.

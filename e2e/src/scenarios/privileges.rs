@@ -7,6 +7,7 @@ use forebay_testkit::{
 };
 
 const SYSTEM: &str = "forebay-system";
+const FUSE_HOSTS: &str = "app.kubernetes.io/component=node";
 /// `CAP_DAC_OVERRIDE` and `CAP_SYS_ADMIN`; the filter of the container runtime and its own.
 const FUSE_HOST: [&str; 2] = ["CapBnd:\t0000000000200002", "Seccomp_filters:\t2"];
 const WORKER: [&str; 2] = ["CapBnd:\t0000000000000000", "Uid:\t65532"];
@@ -37,14 +38,8 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     )?;
     reader.reads_on(PATIENCE)?;
 
-    let host = pod_on(trial, node, SYSTEM, "app.kubernetes.io/component=node")?;
-    let metrics = format!("/api/v1/namespaces/{SYSTEM}/pods/{host}:7201/proxy/metrics");
-    kubectl.until(
-        "files are passed through",
-        PATIENCE,
-        &["get", "--raw", &metrics],
-        |metrics| passthrough_opens(metrics).is_none_or(|opens| opens > 0.0),
-    )?;
+    await_passthrough(trial, node)?;
+    let host = pod_on(trial, node, SYSTEM, FUSE_HOSTS)?;
     let read_ahead =
         "cat /sys/class/bdi/$(grep ' /data ' /proc/self/mountinfo | cut -d' ' -f3)/read_ahead_kb";
     let read_ahead = kubectl.run(&["exec", "privileges", "--", "sh", "-c", read_ahead])?;
@@ -82,8 +77,16 @@ fn pod_on(trial: &Trial, node: &str, namespace: &str, labels: &str) -> anyhow::R
     trial.kubectl.run(&get)
 }
 
-/// `None`: the kernel has no passthrough.
-fn passthrough_opens(metrics: &str) -> Option<f64> {
-    let opens = metric(metrics, "forebay_fuse_opens_total{mode=\"passthrough\"}");
-    (!metrics.contains("feature=\"passthrough\"} 0")).then_some(opens)
+/// Waits for a further open in passthrough on a node, unless its kernel has none.
+pub(super) fn await_passthrough(trial: &Trial, node: &str) -> anyhow::Result<()> {
+    let host = pod_on(trial, node, SYSTEM, FUSE_HOSTS)?;
+    let metrics = format!("/api/v1/namespaces/{SYSTEM}/pods/{host}:7201/proxy/metrics");
+    let get = ["get", "--raw", &metrics];
+    let opens = |metrics: &str| metric(metrics, "forebay_fuse_opens_total{mode=\"passthrough\"}");
+    let kubectl = &trial.kubectl;
+    let before = opens(&kubectl.run(&get)?);
+    kubectl.until("files are passed through", PATIENCE, &get, |metrics| {
+        opens(metrics) > before || metrics.contains("feature=\"passthrough\"} 0")
+    })?;
+    Ok(())
 }

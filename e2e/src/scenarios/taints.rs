@@ -5,7 +5,7 @@ use forebay_testkit::kubernetes::{PATIENCE, Trial};
 
 const WORKERS: &str = "app.kubernetes.io/instance=taints,app.kubernetes.io/component=worker";
 
-/// Writes its last checkpoint some seconds after SIGTERM.
+/// Reads a file each second, and writes its last checkpoint some seconds after SIGTERM.
 fn job(name: &str, node: &str, read_only: bool) -> String {
     format!(
         r"
@@ -19,7 +19,7 @@ spec:
   - name: job
     image: local/busybox:1
     imagePullPolicy: IfNotPresent
-    command: [sh, -c, 'trap ''sleep 3; echo saved > /data/{name}; exit'' TERM; sleep 1000 & wait']
+    command: [sh, -c, 'trap ''sleep 3; echo saved > /data/{name}; exit'' TERM; while :; do cat /data/big > /dev/null & sleep 1 & wait; done']
     volumeMounts: [{{name: data, mountPath: /data}}]
   volumes: [{{name: data, persistentVolumeClaim: {{claimName: taints, readOnly: {read_only}}}}}]
 "
@@ -28,7 +28,7 @@ spec:
 
 pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     let (kubectl, node) = (&trial.kubectl, &trial.nodes[0]);
-    trial.data("taints", 1 << 20, 1)?;
+    trial.data("taints", 2 << 20, 1)?;
     trial.cluster("taints")?;
     trial.writable_dataset("taints")?;
     kubectl.apply(&job("last", node, false))?;
@@ -49,9 +49,10 @@ pub(super) fn run(trial: &Trial) -> anyhow::Result<String> {
     tried?;
 
     kubectl.wait(&["pod/waiting"], "condition=Ready", PATIENCE)?;
+    super::privileges::await_passthrough(trial, node)?;
     trial.delete("default", &["pod/waiting", "pod/reading"])?;
     trial.delete("default", &["dataset/taints", "cachecluster/taints"])?;
-    Ok("the last checkpoint is stored; without a worker, a reader starts, and a writer is told the taint".to_owned())
+    Ok("the last checkpoint is stored; without a worker, a reader starts, and a writer is told the taint; with one, the reader has passthrough".to_owned())
 }
 
 fn without_successor(trial: &Trial, node: &str, worker: &[&str]) -> anyhow::Result<()> {

@@ -9,6 +9,7 @@ use super::{
 use crate::inodes::Backing;
 use forebay_types::{
     Attr, Code, FileKind, Ino, SetAttr, XattrChange, XattrError, Xattrs, page::EXTENT_SIZE,
+    policy::READERS,
 };
 use forebay_vfs::Target;
 
@@ -101,7 +102,7 @@ impl<B: Backing> Fs<B> {
         let (Some(volume), Target::Inode(ino)) = (&self.volume_id, self.target(node).await?) else {
             return Err(missing());
         };
-        let answer = self.vfs.hosts(ino, volume).await;
+        let answer = self.vfs.hosts(ino, volume.trim_suffix(READERS)).await;
         if answer.extents.is_empty() {
             return Err(missing());
         }

@@ -71,6 +71,7 @@ pub(super) struct Writing {
     /// It has none, although a new mount would.
     pub(super) misses_cluster_locks: AtomicBool,
     has_snapshots: bool,
+    pub(super) is_for_readers: bool,
     pub(super) lockers: Mutex<HashSet<Locker>>,
     /// By node, the name and the serial number with which the kernel has looked it up last.
     pub(super) lookups: Cache<Ino, (Place, Ino)>,
@@ -87,6 +88,8 @@ pub(crate) struct Writable {
     pub(crate) log: Option<(DraftLog, Vec<Left>)>,
     /// The kernel has had another FUSE host.
     pub(crate) is_inherited: bool,
+    /// It is a [mount for readers](super::for_readers).
+    pub(crate) is_for_readers: bool,
 }
 
 /// What a name leads to.
@@ -157,7 +160,8 @@ impl<B: Backing> Fs<B> {
             session,
             has_cluster_locks: settings.has_cluster_locks,
             misses_cluster_locks: AtomicBool::new(false),
-            has_snapshots: settings.has_snapshots,
+            has_snapshots: settings.has_snapshots && !with.is_for_readers,
+            is_for_readers: with.is_for_readers,
             lockers: Mutex::default(),
             lookups: Cache::new(LOOKUPS),
             served: Served::default(),
@@ -193,7 +197,8 @@ impl<B: Backing> Fs<B> {
 
     /// Whether the kernel may ever read a file by itself.
     pub(crate) fn has_use_for_passthrough(&self) -> bool {
-        !self.skips_opens() && self.writing.as_ref().is_none_or(|it| it.has_snapshots)
+        let shows_inodes = |it: &Writing| it.has_snapshots || it.is_for_readers;
+        !self.skips_opens() && self.writing.as_ref().is_none_or(shows_inodes)
     }
 
     /// Whether the mounts at the root and below have locks that count on all nodes, and `readers=snapshot`. A missing root is reported later.
@@ -369,7 +374,7 @@ impl<B: Backing> Fs<B> {
         let nodes = &self.drafts.nodes;
         if is_mutable(attr.ino) || is_link(attr.ino) {
             attr.ino
-        } else if attr.kind != FileKind::File || !self.is_writable() {
+        } else if attr.kind != FileKind::File || !self.is_writable() || self.shows_inode(attr) {
             self.inodes().number(attr.ino)
         } else if self.writing.as_ref().is_some_and(|it| it.has_snapshots) {
             let claimed = nodes.claimed(attr.ino);

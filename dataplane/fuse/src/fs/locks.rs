@@ -173,6 +173,18 @@ impl<B: Backing> Fs<B> {
             return Ok(locked);
         }
         if let Locked::Granted(Outdated::Content(latest)) = locked {
+            let writing = self.locking()?;
+            if !is_mutable(node) && writing.is_for_readers {
+                // The next open gets a node that follows.
+                writing.serials.keep(on.serial, on.serial);
+                let undo = LockRequest {
+                    kind: LockKind::Unlock,
+                    ..request
+                };
+                self.set_unlock(node, undo).await?;
+                let text = "a file that is read in passthrough has changed: open it again";
+                return Err(Failure::new(libc::ESTALE, text));
+            }
             if !is_mutable(node) {
                 // A snapshot reader keeps its version.
                 return Ok(Locked::Granted(Outdated::Names));

@@ -11,6 +11,7 @@ mod exchange;
 mod failure;
 mod file_system;
 mod files;
+mod for_readers;
 pub(crate) mod granted_names;
 mod hanging;
 mod leased_names;

@@ -112,7 +112,8 @@ impl<B: Backing> Fs<B> {
         if is_outdated {
             self.inodes().forget(node);
         }
-        if is_outdated || self.volume().has_directory_just_moved() {
+        let needs_other_node = self.needs_other_node(node).await;
+        if is_outdated || needs_other_node || self.volume().has_directory_just_moved() {
             return self.refuse(thread, node);
         }
         Ok(())

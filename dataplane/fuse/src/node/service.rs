@@ -95,6 +95,7 @@ impl FuseHost for Service {
                 }
                 VolumeState::Served(served) => volumes.push(volumes_response::State {
                     stale: served.is_stale(),
+                    has_cluster_locks: served.has_cluster_locks(),
                     ..faulty(&served.volume, &served.fault())
                 }),
             }
@@ -107,6 +108,6 @@ fn faulty(volume: &Volume, fault: &str) -> volumes_response::State {
     volumes_response::State {
         volume: Some(volume.clone()),
         fault: fault.to_owned(),
-        stale: false,
+        ..Default::default()
     }
 }

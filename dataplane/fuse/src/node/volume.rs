@@ -26,7 +26,7 @@ use forebay_proto::{
     v1::{HandoverRecord, Volume},
 };
 use forebay_service::Shutdown;
-use forebay_types::{Addresses, Code, Ino, NameError};
+use forebay_types::{Addresses, Code, Ino, NameError, policy::READERS};
 use forebay_vfs::Vfs;
 use futures::future::OptionFuture;
 use parking_lot::Mutex;
@@ -196,7 +196,7 @@ async fn prepare(
     let cluster = node.clusters.of(&masters).await;
     let cluster = cluster.map_err(|error| status(error.code, error.message))?;
     if !is_inherited {
-        let ticket = cluster.await_ticket(&volume.id).await;
+        let ticket = cluster.await_ticket(volume.id.trim_suffix(READERS)).await;
         ticket.map_err(|error| status(Code::Unavailable, error.message))?;
     }
     let part = Ending(node.shutdown.part());
@@ -224,6 +224,7 @@ async fn prepare(
                 .transpose()
                 .map_err(internal)?,
             is_inherited,
+            is_for_readers: volume.id.ends_with(READERS),
         };
         let writable = fs.writable(with);
         fs = writable
@@ -338,6 +339,11 @@ impl Served {
     pub(super) fn is_stale(&self) -> bool {
         let host = self.host.as_ref();
         host.is_some_and(|host| host.fs().namespace().is_cut_off())
+    }
+
+    pub(super) fn has_cluster_locks(&self) -> bool {
+        let host = self.host.as_ref();
+        host.is_some_and(|host| host.fs().has_cluster_locks())
     }
 
     /// Unmounts it.

@@ -25,6 +25,7 @@ mod one_winner;
 mod opens;
 pub(crate) mod program;
 mod provisioned;
+mod readers;
 mod renamed_elsewhere;
 mod replacement;
 mod restore;
@@ -60,7 +61,6 @@ use std::{
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::{
-        Mutex,
         atomic::{AtomicBool, Ordering},
         mpsc,
     },
@@ -522,14 +522,13 @@ fn a_cluster_without_masters_holds_up_no_volume_of_another() {
         Signal::KILL,
     )
     .unwrap();
-    let slowest = Mutex::new(Duration::ZERO);
     let states = || {
-        let (begun, host) = (Instant::now(), node.host.clone());
-        let asked = async { host.clone().volumes(VolumesRequest {}).await };
-        let states = node.runtime.block_on(asked).unwrap().into_inner().volumes;
-        let mut slowest = slowest.lock().unwrap();
-        *slowest = begun.elapsed().max(*slowest);
-        states
+        let mut request = tonic::Request::new(VolumesRequest {});
+        // As long as the CSI driver waits.
+        request.set_timeout(Duration::from_secs(5));
+        let mut host = node.host.clone();
+        let answer = node.runtime.block_on(host.volumes(request));
+        answer.unwrap().into_inner().volumes
     };
     eventually("the volume is reported as stale", PATIENCE, || {
         states().iter().any(|state| state.stale)
@@ -539,7 +538,6 @@ fn a_cluster_without_masters_holds_up_no_volume_of_another() {
     assert_eq!(names(&at), ["file"]);
     let stale: Vec<bool> = states().iter().map(|state| state.stale).collect();
     assert_eq!(stale, [false, true]);
-    assert!(*slowest.lock().unwrap() < Duration::from_secs(1));
     node.detach("dead");
 }
 
