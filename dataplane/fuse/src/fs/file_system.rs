@@ -531,8 +531,11 @@ impl<B: Backing> Fs<B> {
             valid: attr.valid.min(at.valid),
         };
         // The kernel may ask before it has looked the successor up.
-        let reads_another =
-            || attr.value.serial == attr.value.ino && self.inodes().get(node).is_some();
+        let reads_another = || {
+            let serial = attr.value.serial;
+            let is_other_file = self.known_serial(node).is_some_and(|own| own != serial);
+            (serial == attr.value.ino || is_other_file) && self.inodes().get(node).is_some()
+        };
         if attr.value.ino != known
             && let Some(writing) = &self.writing
             && (writing.serials.has_passed_on(attr.value.serial, node) || reads_another())

@@ -217,7 +217,7 @@ impl<B: Backing> Fs<B> {
     }
 
     /// The serial number of a node, if that is known without the masters.
-    fn known_serial(&self, node: Ino) -> Option<Ino> {
+    pub(super) fn known_serial(&self, node: Ino) -> Option<Ino> {
         // For a replaced inode, the masters answer with the file that has its name now, which may be another one.
         let looked_up = || Some(self.writing.as_ref()?.lookups.get(&node)?.1);
         self.volume().draft_serial(id(node)).or_else(looked_up)

@@ -192,6 +192,11 @@ impl Volume {
                 }
                 located => located?,
             };
+            if own.ino != Ino(0) && !record.attr.may_continue(own.serial) {
+                // For a removed file, the masters answer with the one that has its name now. That has other locks.
+                draft.in_turn(|it| async move { it.note_removed() }).await;
+                return Ok(false);
+            }
             let refresh = draft.in_turn(|it| async move {
                 // Otherwise it has just been published.
                 it.ino() == own.ino && it.refresh(record, discards).await

@@ -129,6 +129,29 @@ fn the_holder_of_a_lock_file_that_another_node_has_removed_sees_that() {
 }
 
 #[test]
+fn the_holder_of_a_lock_file_sees_that_another_file_has_its_name() {
+    in_each_mode(|_, [mut one, mut other]| {
+        for replace in [
+            "write('new', b'new'); os.rename('new', name)",
+            "os.unlink(name); write(name, b'new')",
+        ] {
+            for access in ["O_RDWR", "O_RDONLY"] {
+                let name = format!("from fcntl import *; name = '{access}{}'", replace.len());
+                one.run(&format!("{name}; write(name, b'old')"));
+                other.run(&format!("{name}; fd = os.open(name, os.{access})"));
+                one.run(replace);
+                one.run("flock(os.open(name, os.O_RDWR), LOCK_EX)");
+                other.run("flock(fd, LOCK_EX | LOCK_NB)");
+                other.run("assert not os.path.samestat(os.fstat(fd), os.stat(name)), name");
+                other.run("assert os.pread(fd, 9, 0) == b'old', name");
+            }
+        }
+        one.end();
+        other.end();
+    });
+}
+
+#[test]
 fn a_stored_file_that_is_renamed_over_a_locked_one_is_free() {
     for mode in ["through", "back"] {
         let node = Node::in_cluster(1, 2);
