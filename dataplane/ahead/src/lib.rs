@@ -46,7 +46,7 @@ pub enum Guess {
     Stride,
     /// A part of a file is read all over.
     Block,
-    /// A model, a library, or a file with the rule `prefetch=whole`, is read completely.
+    /// A model, or a file with the rule `prefetch=whole`, is read completely.
     Whole,
 }
 

@@ -1,4 +1,4 @@
-//! Reads the first bytes of an open file, which say whether it is a model or a library.
+//! Reads the first bytes of an open file, which say whether it is a model.
 
 use crate::{engine::Engine, leases::LeasedFile};
 use forebay_ahead::bytes::whole::{MIN_HEADER, SIGNATURE, header_end};

@@ -1,7 +1,7 @@
 //! Says what is loaded of a file because of its format or a cache rule.
 //!
-//! Models and shared libraries are mapped into memory, and read in an order that no stream predicts. Programs that only
-//! inspect such a file stay within its header.
+//! Models are mapped into memory and read completely, in an order that no stream predicts. Programs that only inspect a model
+//! stay within its header.
 
 use super::FOOTER;
 use crate::Guess;
@@ -19,14 +19,13 @@ pub const MIN_HEADER: u64 = 2 << 20;
 const GGUF_HEADER: u64 = 32 << 20;
 /// Longest header that safetensors allows, in bytes.
 const MAX_SAFETENSORS_HEADER: u64 = 100_000_000;
-/// Bytes that identify these formats.
+/// Bytes that identify both formats.
 pub const SIGNATURE: u64 = 10;
 
-/// Where the header ends, if a file that starts with these bytes is a model or a library.
+/// Where the header ends, if a file that starts with these bytes is a model.
 pub fn header_end(start: &[u8], size: u64) -> Option<u64> {
     match start.split_first_chunk::<8>()? {
         ([b'G', b'G', b'U', b'F', ..], _) => Some(GGUF_HEADER),
-        ([0x7f, b'E', b'L', b'F', ..], _) => Some(MIN_HEADER),
         (length, b"{\"") => {
             let length = u64::from_le_bytes(*length);
             (length <= MAX_SAFETENSORS_HEADER.min(size)).then(|| length + MIN_HEADER)
@@ -64,7 +63,6 @@ mod tests {
         let tensors = |length: u64| [&length.to_le_bytes()[..], b"{\""].concat();
         for (start, end) in [
             (b"GGUF\x03\0\0\0\0\0".to_vec(), Some(GGUF_HEADER)),
-            (b"\x7fELF\x02\x01\x01\0\0\0".to_vec(), Some(MIN_HEADER)),
             (tensors(5 << 20), Some(7 << 20)),
             (tensors(u64::MAX), None),
             (b"[1, 2,  {\"".to_vec(), None),
