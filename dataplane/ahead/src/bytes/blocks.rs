@@ -32,25 +32,58 @@ impl Blocks {
 
     /// Records a miss in a block. Returns whether to fetch the rest of it.
     pub(super) fn missed(&mut self, block: &Range<u64>, cached: &impl Cached) -> bool {
-        if !is_read_all_over(block, cached) || !cached.has_room() {
+        let Some(surplus) = surplus(block, cached).filter(|_| cached.has_room()) else {
             return false;
-        }
+        };
         if (self.completed.start..=self.completed.end).contains(&block.start) {
             self.completed.end = self.completed.end.max(block.end);
         } else {
             self.completed = block.clone();
             self.credit = 0;
         }
+        self.credit += surplus;
         true
     }
 }
 
-/// Whether enough of a block is cached, in at least two places. One place may be a single large column.
-fn is_read_all_over(block: &Range<u64>, cached: &impl Cached) -> bool {
+/// The cached bytes of a block beyond its share. `None`: it has fewer, or all in one place, which may be a single large column.
+fn surplus(block: &Range<u64>, cached: &impl Cached) -> Option<u64> {
     let gaps = cached.absent(block.clone());
     let missing: u64 = gaps.iter().map(|gap| gap.end - gap.start).sum();
     let after_cached = gaps.iter().filter(|gap| gap.start > block.start).count();
     let ends_cached = gaps.last().is_some_and(|gap| gap.end < block.end);
     let length = block.end - block.start;
-    after_cached + usize::from(ends_cached) >= 2 && (length - missing) * SHARE >= length
+    let surplus = length.checked_sub(missing + length.div_ceil(SHARE));
+    surplus.filter(|_| after_cached + usize::from(ends_cached) >= 2)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    /// Has this many bytes at the start of each half of the first block.
+    struct Halves(u64);
+
+    impl Cached for Halves {
+        fn absent(&self, _: Range<u64>) -> Vec<Range<u64>> {
+            vec![self.0..4 * MIB, 4 * MIB + self.0..8 * MIB]
+        }
+
+        fn has_room(&self) -> bool {
+            true
+        }
+    }
+
+    #[test]
+    fn each_mib_beyond_the_first_pays_for_a_block() {
+        for (cached, further) in [(MIB / 2, 0), (MIB, 1), (3 * MIB / 2, 2)] {
+            let mut blocks = Blocks::default();
+            assert!(blocks.missed(&(0..8 * MIB), &Halves(cached)));
+            let paid = (0..9).filter_map(|at| blocks.observe(&(at..at + 1), u64::MAX));
+            assert_eq!(paid.count(), further);
+        }
+        assert!(!Blocks::default().missed(&(0..8 * MIB), &Halves(MIB / 4)));
+    }
 }
