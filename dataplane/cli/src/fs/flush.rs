@@ -13,7 +13,7 @@ pub(super) async fn run(target: &Target) -> Result<(), Failure> {
     let namespace = target.namespace();
     let (dir, name) = match found.attr.kind {
         FileKind::Directory => (found.attr.ino, None),
-        _ => (found.parent, found.name.as_ref()),
+        FileKind::File => (found.parent, found.name.as_ref()),
     };
     let mut flushed = pin!(async {
         // The first failure may be that of a request from before its cause was fixed.
