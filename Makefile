@@ -12,7 +12,7 @@ CACHE ?= $(if $(XDG_CACHE_HOME),$(XDG_CACHE_HOME),$(HOME)/.cache)/forebay
 TOOLS := $(CACHE)/tools
 export PATH := $(TOOLS)/bin:$(PATH)
 export CARGO_TARGET_DIR ?= $(CACHE)/target
-# RocksDB is built apart from the crate that uses it, which saves half an hour (scripts/build-rocksdb).
+# RocksDB is built apart from the crate that uses it, which is much faster (scripts/build-rocksdb).
 export ROCKSDB_LIB_DIR := $(CACHE)/rocksdb
 export ROCKSDB_STATIC := 1
 CARGO := cargo
