@@ -316,7 +316,15 @@ impl Vfs {
         let Some(worker) = file.scratch_content().and(self.local_worker()) else {
             return Ok(());
         };
-        let opened = worker.open(file).await?;
+        let opened = match worker.open(file).await {
+            // A worker deletes a held content once the under store has it.
+            Err(error) if error.code == Code::Stale => {
+                self.namespace().distrust(file.id.ino);
+                let present = self.namespace().file_ref(file.id.ino, true).await?;
+                return present.scratch_content().map_or(Ok(()), |_| Err(error));
+            }
+            opened => opened?,
+        };
         worker.release(opened.lease);
         sync(opened.file.clone()).await?;
         if worker.sync_draft(opened.file).await? {
