@@ -58,7 +58,10 @@ def forward_requests(
         store.shutdown(socket.SHUT_RDWR)
 
 
-def delay_blocks(client: socket.socket, store: socket.socket, delay: float) -> None:
+def delay_blocks(
+    client: socket.socket, store: socket.socket, delay: float, sizes: int, rate: int
+) -> None:
+    throttle = Throttle(rate)
     # When each block is due. An empty one is the last.
     blocks: SimpleQueue[tuple[float, bytes]] = SimpleQueue()
 
@@ -66,6 +69,8 @@ def delay_blocks(client: socket.socket, store: socket.socket, delay: float) -> N
         with suppress(OSError):
             while (due := blocks.get())[1]:
                 time.sleep(max(due[0] - time.monotonic(), 0))
+                throttle.wait(len(due[1]))
+                os.write(sizes, b"%d\n" % len(due[1]))
                 store.sendall(due[1])
             store.shutdown(socket.SHUT_RDWR)
 
@@ -108,7 +113,7 @@ def serve(client: socket.socket, port: int, delay: float, log: int, sizes: int, 
         responses = threading.Thread(target=forward_responses, args=[store, client, sizes, rate])
         responses.start()
         if delay and not is_http(client):
-            delay_blocks(client, store, delay)
+            delay_blocks(client, store, delay, sizes, rate)
         else:
             forward_requests(client, store, delay, log, sizes, rate)
         responses.join()
