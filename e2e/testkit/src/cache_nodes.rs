@@ -3,8 +3,9 @@
 use crate::{
     http::{get, metric},
     link::Link,
+    playground::Playground,
     port,
-    process::{Forebay, Local, Playground, Running},
+    process::{Forebay, Local, Running},
     s3::Credentials,
     wait::{PATIENCE, wait},
 };
@@ -99,10 +100,9 @@ impl CacheNodes {
             .args(["--workers", "0", "--mounts", "0", &format!("s3://{bucket}")])
             .args(options.iter().flat_map(|option| ["--option", option]));
         let playground = Playground::start(command)?;
-        let master = playground.role("master").find_map(|it| it.address.clone());
         Ok(CacheNodes {
             nodes: Vec::new(),
-            master: master.context("the playground has no master")?,
+            master: playground.masters(),
             playground,
             dir: dir.to_owned(),
             credentials: credentials.clone(),
@@ -142,18 +142,8 @@ impl CacheNodes {
 
     /// Calls of a method that the master has answered.
     pub fn calls(&self, method: &str) -> u64 {
-        let pages = self
-            .playground
-            .role("master")
-            .filter_map(|it| get(&it.http, "/metrics"));
-        pages
-            .map(|(_, text)| {
-                metric(
-                    &text,
-                    &format!("forebay_master_calls_total{{method=\"{method}\"}}"),
-                ) as u64
-            })
-            .sum()
+        let name = format!("calls_total{{method=\"{method}\"}}");
+        self.playground.metric("master", &name)
     }
 
     /// `forebay SUBCOMMAND ARGS…` for this cluster.

@@ -1,8 +1,9 @@
 //! A daemon that is killed, stopped and started again, on a playground or beside one.
 
 use crate::{
+    playground::Member,
     proc::thread_states,
-    process::{Forebay, Member, Running},
+    process::{Forebay, Running},
 };
 use anyhow::{Context, ensure};
 use rustix::process::{Pid, Signal, kill_process};
@@ -125,7 +126,7 @@ impl Daemon {
     fn run(&mut self, command: Forebay) -> anyhow::Result<()> {
         self.end();
         self.ready = false;
-        let command = command.env(PARENT, &process::id().to_string());
+        let command = command.env(PARENT, process::id().to_string());
         self.own = Some(command.arg("--config").arg(&self.config).spawn()?);
         Ok(())
     }

@@ -11,6 +11,7 @@ pub mod interrupt;
 pub mod kubernetes;
 pub mod link;
 pub mod node;
+pub mod playground;
 pub mod port;
 pub mod proc;
 pub mod process;

@@ -1,10 +1,6 @@
 //! The `forebay` command, started by tests, demonstration and benchmark, and ended with them.
 
-use crate::{
-    http::{get, metric},
-    interrupt::Entered,
-    wait::wait,
-};
+use crate::interrupt::Entered;
 use anyhow::{Context, bail};
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
@@ -13,7 +9,6 @@ use rustix::{
     mount::{UnmountFlags, unmount},
     process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open},
 };
-use serde::Deserialize;
 use std::{
     env,
     ffi::{OsStr, OsString},
@@ -28,7 +23,7 @@ use std::{
 };
 
 /// How long a process may take until it is ready.
-const READY: Duration = Duration::from_mins(1);
+pub(crate) const READY: Duration = Duration::from_mins(1);
 /// How long a process may take to end. After a kill, its uploads wait 25 s for requests of its predecessor, and
 /// its mount 5 s for namespaces that have copied it.
 const END: Duration = Duration::from_mins(1);
@@ -116,9 +111,16 @@ impl Forebay {
 
     /// Sets a variable of the environment.
     #[must_use]
-    pub fn env(mut self, name: &str, value: &str) -> Forebay {
+    pub fn env(mut self, name: impl AsRef<OsStr>, value: impl AsRef<OsStr>) -> Forebay {
         self.command.env(name, value);
         self
+    }
+
+    /// The variables that were set for it.
+    pub(crate) fn variables(&self) -> Vec<(OsString, OsString)> {
+        let set = self.command.get_envs();
+        set.filter_map(|(name, value)| Some((name.to_owned(), value?.to_owned())))
+            .collect()
     }
 
     /// Sets its clock off by `offset`, such as `+1h`. Needs libfaketime.
@@ -128,7 +130,7 @@ impl Forebay {
         let found = libraries.find(|library| library.exists());
         let found = found.context("libfaketime is not installed")?;
         Ok(self
-            .env("LD_PRELOAD", &found.display().to_string())
+            .env("LD_PRELOAD", found)
             .env("FAKETIME", offset)
             .env("FAKETIME_DONT_FAKE_MONOTONIC", "1"))
     }
@@ -401,111 +403,6 @@ impl Drop for Local {
     fn drop(&mut self) {
         self.process.kill();
         detach(&self.mount_point);
-    }
-}
-
-/// One process of a playground.
-#[derive(Clone, Debug, Deserialize)]
-pub struct Member {
-    /// `master`, `worker` or `fuse`.
-    pub role: String,
-    /// Its process id.
-    pub pid: u32,
-    /// A master's number.
-    #[serde(default)]
-    pub id: Option<u64>,
-    /// Whether a master led when the playground was ready.
-    #[serde(default)]
-    pub leader: Option<bool>,
-    /// Where it listens, if it does.
-    #[serde(default)]
-    pub address: Option<String>,
-    /// Where it serves `/metrics`, `/healthz` and `/readyz`: host:port.
-    pub http: String,
-    /// Where it is mounted, if it is a FUSE host.
-    #[serde(default)]
-    pub mount_point: Option<PathBuf>,
-    /// Its configuration: `forebay ROLE --config CONFIG` starts it again.
-    pub config: PathBuf,
-    /// What it wrote to standard error.
-    pub log: PathBuf,
-}
-
-#[derive(Deserialize)]
-struct Members {
-    processes: Vec<Member>,
-}
-
-/// `forebay playground`, all of it ready; taken down when this is dropped.
-#[derive(Debug)]
-pub struct Playground {
-    /// The process that watches over the others.
-    pub process: Running,
-    /// The others.
-    pub members: Vec<Member>,
-}
-
-impl Playground {
-    /// Starts `command` (made by [`Forebay::new`]`("playground")` with all its arguments) and
-    /// waits until every process of it is ready.
-    pub fn start(command: Forebay) -> anyhow::Result<Playground> {
-        let mut process = command.spawn()?;
-        let line = process.line(2 * READY)?;
-        let members: Members = serde_json::from_str(&line)
-            .with_context(|| format!("forebay playground said '{line}'"))?;
-        let playground = Playground {
-            process,
-            members: members.processes,
-        };
-        playground.await_workers()?;
-        Ok(playground)
-    }
-
-    /// A worker hears of later ones with its next heartbeat. Until then, two may take the same file for theirs.
-    fn await_workers(&self) -> anyhow::Result<()> {
-        let count = self.role("worker").count() as f64;
-        let knows_all = |worker: &Member| {
-            get(&worker.http, "/metrics")
-                .is_some_and(|(_, all)| metric(&all, "forebay_worker_cluster_workers") >= count)
-        };
-        wait("the workers know each other", || {
-            Ok(self.role("worker").all(knows_all))
-        })
-    }
-
-    /// The members of one role.
-    pub fn role(&self, role: &str) -> impl Iterator<Item = &Member> {
-        self.members
-            .iter()
-            .filter(move |member| member.role == role)
-    }
-
-    /// The mount points.
-    pub fn mount_points(&self) -> Vec<&Path> {
-        self.members
-            .iter()
-            .filter_map(|member| member.mount_point.as_deref())
-            .collect()
-    }
-
-    /// SIGTERM to the watcher, and its exit status.
-    pub fn stop(mut self) -> anyhow::Result<ExitStatus> {
-        self.process.terminate()
-    }
-}
-
-impl Drop for Playground {
-    fn drop(&mut self) {
-        // The watcher takes the others down; killed outright it could not.
-        let ended = self.process.terminate().is_ok();
-        for member in &self.members {
-            if !ended && let Some(pid) = Pid::from_raw(member.pid as i32) {
-                let _ = kill_process(pid, Signal::KILL);
-            }
-            if let Some(mount_point) = &member.mount_point {
-                detach(mount_point);
-            }
-        }
     }
 }
 

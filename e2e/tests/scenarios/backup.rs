@@ -1,6 +1,9 @@
 //! The metadata copied out of a running cluster, and made into a master again.
 
-use forebay_testkit::process::{Forebay, Member, Playground, wait_for_end};
+use forebay_testkit::{
+    playground::{Member, Playground},
+    process::Forebay,
+};
 use std::{
     collections::BTreeSet,
     fs,
@@ -128,9 +131,7 @@ fn a_damaged_backup_is_refused_and_a_journal_is_dumped() {
     backup(&master, &copy);
 
     // As if power were lost: nothing of the journal is cut.
-    let pid = rustix::process::Pid::from_raw(member.pid.cast_signed()).unwrap();
-    rustix::process::kill_process(pid, rustix::process::Signal::KILL).unwrap();
-    wait_for_end(member.pid, PATIENCE).unwrap();
+    playground.kill(&member).unwrap();
     let data_dir = dir.join("pg/master-0");
     let data_dir = data_dir.to_str().unwrap();
     let dumped = run("journal", &["dump", data_dir]);

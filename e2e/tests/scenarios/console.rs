@@ -7,7 +7,8 @@ use crate::{
 use forebay_proto::v1::{SearchRequest, insight_client::InsightClient};
 use forebay_testkit::{
     http::{get, metric},
-    process::{Forebay, Playground, forebay},
+    playground::Playground,
+    process::{Forebay, forebay},
 };
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use serde_json::{Value, json};

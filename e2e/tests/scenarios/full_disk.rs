@@ -3,7 +3,8 @@
 use crate::world::eventually;
 use forebay_testkit::{
     http::get,
-    process::{Forebay, Member, Playground},
+    playground::{Member, Playground},
+    process::Forebay,
 };
 use rustix::io::Errno;
 use std::{

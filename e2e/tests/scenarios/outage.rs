@@ -2,10 +2,10 @@
 
 use crate::world::{BUCKET, World, assert_same, eventually, read_range};
 use forebay_testkit::{
-    process::{Forebay, Member, Playground, Running, wait_for_end},
+    playground::Playground,
+    process::Forebay,
     s3::{Content, Effect, Fault, Op},
 };
-use rustix::process::{Pid, Signal, kill_process};
 use std::{
     fs::{self, File},
     io::Read,
@@ -39,23 +39,6 @@ fn names(dir: &Path) -> Vec<String> {
     names
 }
 
-/// Kills a process; returns when it has ended, and its directory is free.
-fn kill(member: &Member) {
-    let pid = Pid::from_raw(member.pid.cast_signed()).unwrap();
-    kill_process(pid, Signal::KILL).unwrap();
-    wait_for_end(member.pid, PATIENCE).unwrap();
-}
-
-/// Starts a killed process again.
-fn spawn(world: &World, member: &Member) -> Running {
-    let command = Forebay::new(&member.role).unwrap();
-    let command = command
-        .env("AWS_ACCESS_KEY_ID", &world.credentials.access_key)
-        .env("AWS_SECRET_ACCESS_KEY", &world.credentials.secret_key);
-    let command = command.arg("--config").arg(&member.config);
-    command.spawn().unwrap()
-}
-
 #[test]
 fn known_files_stay_readable_while_the_only_master_is_down() {
     let world = World::new();
@@ -65,8 +48,8 @@ fn known_files_stay_readable_while_the_only_master_is_down() {
     let late = world.put("d/late", 10, 2 << 20);
     world.put("other/f", 11, 10);
     let (playground, mount) = start(&world, &[&format!("s3://{BUCKET}")]);
-    let master = playground.role("master").next().unwrap().clone();
-    let at = master.address.clone().unwrap();
+    let master = playground.first("master");
+    let at = playground.masters();
     let fs = |args: &[&str]| {
         let command = Forebay::new("fs").unwrap().args(args);
         command.args(["--master", &at, "/"]).output().unwrap()
@@ -77,7 +60,7 @@ fn known_files_stay_readable_while_the_only_master_is_down() {
     assert_same(&dir.join("f0"), &contents[0]);
     let mut open = File::open(dir.join("f1")).unwrap();
 
-    kill(&master);
+    playground.kill(master).unwrap();
     let killed = Instant::now();
     // Most were never opened here: the node's worker has them whole.
     for (n, content) in contents.iter().enumerate() {
@@ -88,9 +71,11 @@ fn known_files_stay_readable_while_the_only_master_is_down() {
         "it takes a moment, once"
     );
     // Also when the worker starts again meanwhile.
-    let worker = playground.role("worker").next().unwrap();
-    kill(worker);
-    let _worker = spawn(&world, worker);
+    let worker = playground.first("worker");
+    playground.kill(worker).unwrap();
+    playground
+        .spawn(worker, playground.command(worker).unwrap())
+        .unwrap();
     assert_same(&dir.join("late"), &late);
     assert_eq!(names(&dir).len(), 6);
     let mut bytes = Vec::new();
@@ -115,8 +100,7 @@ fn known_files_stay_readable_while_the_only_master_is_down() {
     assert!(killed.elapsed() < Duration::from_secs(10));
 
     let new = world.put("d/f0", 99, 1000);
-    let mut running = spawn(&world, &master);
-    assert!(running.line(PATIENCE).unwrap().starts_with("ready "));
+    playground.restart(master).unwrap();
     fs(&["sync", "--recursive"]);
     eventually("the change shows", PATIENCE, || {
         fs::metadata(dir.join("f0")).is_ok_and(|found| found.len() == 1000)

@@ -6,13 +6,13 @@ use crate::{
 };
 use forebay_testkit::{
     http::{get, metric},
-    process::{Forebay, Playground, Running, wait_for_end},
+    playground::Playground,
+    process::Forebay,
 };
 use rustix::{
     fs::{Advice, fadvise},
     io::Errno,
     mount::{UnmountFlags, unmount},
-    process::{Pid, Signal, kill_process},
 };
 use std::{
     fs::{self, File},
@@ -88,15 +88,10 @@ impl One {
     }
 
     /// SIGKILL for the worker, and a successor.
-    fn replace_worker(&self) -> Running {
-        let worker = self.playground.role("worker").next().unwrap();
-        kill_process(Pid::from_raw(worker.pid as i32).unwrap(), Signal::KILL).unwrap();
-        wait_for_end(worker.pid, PATIENCE).unwrap();
-        let command = Forebay::new("worker").unwrap();
-        let command = command.arg("--config").arg(&worker.config);
-        let mut process = command.spawn().unwrap();
-        process.line(PATIENCE).unwrap();
-        process
+    fn replace_worker(&self) {
+        let worker = self.playground.first("worker");
+        self.playground.kill(worker).unwrap();
+        self.playground.restart(worker).unwrap();
     }
 }
 
@@ -117,7 +112,7 @@ fn an_open_file_keeps_its_bytes_when_a_new_worker_evicts() {
     let big = noise(0, 40 * MIB);
     let open = one.passthrough(0);
     assert_reads(&open, &big);
-    let _worker = one.replace_worker();
+    one.replace_worker();
     let evicted = || one.metric("worker", "forebay_worker_evicted_pages_total");
     for (n, size) in sizes.iter().enumerate().skip(1) {
         assert!(fs::read(one.path(n)).unwrap() == noise(n as u64, *size));

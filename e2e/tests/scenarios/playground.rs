@@ -1,11 +1,7 @@
 //! One master, three workers, two mounts, all separate processes.
 
 use crate::world::{BUCKET, World, assert_same};
-use forebay_testkit::{
-    process::{Forebay, Playground},
-    s3::Content,
-};
-use rustix::process::{Pid, Signal, kill_process};
+use forebay_testkit::{playground::Playground, process::Forebay, s3::Content};
 use std::{
     io::{Read, Write},
     net::TcpStream,
@@ -121,10 +117,10 @@ fn a_killed_worker_costs_time_and_no_error() {
     let playground = start(&world);
     let mount = playground.mount_points()[0].to_owned();
     // The third worker is nobody's local one.
-    let victim = playground.role("worker").nth(2).unwrap().pid;
+    let victim = playground.role("worker").nth(2).unwrap();
     for (n, (key, content)) in contents.iter().enumerate() {
         if n == 5 {
-            kill_process(Pid::from_raw(victim.cast_signed()).unwrap(), Signal::KILL).unwrap();
+            playground.kill(victim).unwrap();
         }
         assert_same(&mount.join(key), content);
     }
@@ -142,10 +138,10 @@ fn a_killed_local_worker_costs_time_and_no_error() {
         .collect();
     let playground = start(&world);
     let mount = playground.mount_points()[0].to_owned();
-    let victim = playground.role("worker").next().unwrap().pid;
+    let victim = playground.role("worker").next().unwrap();
     for (n, (key, content)) in contents.iter().enumerate() {
         if n == 4 {
-            kill_process(Pid::from_raw(victim.cast_signed()).unwrap(), Signal::KILL).unwrap();
+            playground.kill(victim).unwrap();
         }
         assert_same(&mount.join(key), content);
     }

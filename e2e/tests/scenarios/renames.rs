@@ -7,7 +7,8 @@ use crate::{
     writing::{BACK, PATIENCE, THROUGH},
 };
 use forebay_testkit::{
-    process::{Forebay, Local, Playground},
+    playground::Playground,
+    process::{Forebay, Local},
     s3::{Effect, Fault, Op},
 };
 use rustix::fs::{CWD, RenameFlags, renameat_with};

@@ -2,7 +2,7 @@
 
 use crate::world::{World, eventually};
 use forebay_testkit::{
-    process::Playground,
+    playground::Playground,
     s3::{Effect, Fault, Op},
 };
 use std::{

@@ -8,10 +8,9 @@ use anyhow::{Context as _, Result};
 use forebay_client::Master;
 use forebay_rpc::Dialer;
 use forebay_testkit::{
-    daemon::Daemon,
     history::{Action, Call, Files, History},
-    http::{get, metric},
-    process::{Forebay, Local, Playground},
+    playground::Playground,
+    process::{Forebay, Local},
 };
 use forebay_types::{Addresses, MountSpec, SyncPolicy};
 use forebay_ufs::{Depth, NewObject, Precondition, UnderStore};
@@ -165,11 +164,7 @@ fn soak(runtime: &Runtime, endpoint: &str, (mode, to): (&str, &str), time: Durat
         "--tier-size=1GiB",
         "/scratch=scratch:",
     ]))?;
-    let masters = &playground
-        .role("master")
-        .filter_map(|it| it.address.clone())
-        .collect::<Vec<_>>()
-        .join(",");
+    let masters = &playground.masters();
     let bucket = open(&uri, &[("endpoint", endpoint), ("region", "us-east-1")]);
     let policy = format!(
         "secondary={uri}/s secondary.endpoint={endpoint} move_to={to} move_delete_source_after=0s"
@@ -194,7 +189,6 @@ fn soak(runtime: &Runtime, endpoint: &str, (mode, to): (&str, &str), time: Durat
         let addresses = masters.parse::<Addresses>().ok().context("addresses")?;
         runtime.block_on(async { Master::new(&Dialer::new(), addresses).mount(&spec).await })?;
     }
-    let mut successors = std::collections::BTreeMap::<_, forebay_testkit::process::Running>::new();
     let mount = |node| {
         let [point, socket, file] = [
             format!("mount{node}"),
@@ -232,25 +226,10 @@ fn soak(runtime: &Runtime, endpoint: &str, (mode, to): (&str, &str), time: Durat
                 })
             });
             scope.spawn(|| fs_command(masters, &["move", "/m"]));
-            let leads = |http| {
-                get(http, "/metrics")
-                    .is_some_and(|(_, text)| metric(&text, "forebay_master_raft_is_leader") > 0.0)
-            };
-            if random_ratio(1, 12)
-                && let Some(leader) = playground.role("master").find(|it| leads(&it.http))
-            {
-                if let Some(mut running) = successors.remove(&leader.config) {
-                    running.kill();
-                } else {
-                    Daemon::new(leader).kill()?;
-                }
-                successors.insert(
-                    &leader.config,
-                    signed("master")?
-                        .arg("--config")
-                        .arg(&leader.config)
-                        .spawn()?,
-                );
+            if random_ratio(1, 12) {
+                let leader = playground.leader()?;
+                playground.kill(leader)?;
+                playground.spawn(leader, playground.command(leader)?)?;
                 kills += 1;
             }
             anyhow::Ok(

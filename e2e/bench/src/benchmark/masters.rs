@@ -4,7 +4,8 @@ use super::{Row, Scale, table::Unit};
 use anyhow::{Context, ensure};
 use forebay_testkit::{
     disk::Scratch,
-    process::{Forebay, Member, Playground},
+    playground::{Member, Playground},
+    process::Forebay,
 };
 use serde::Deserialize;
 use std::fs;
@@ -39,10 +40,7 @@ pub(super) fn run(scale: &Scale, say: &dyn Fn(&str)) -> anyhow::Result<Vec<Row>>
     let command = Forebay::new("playground")?.arg(scratch.path().join("pg"));
     let command = command.args(["--masters", "3", "--workers", "0", "--mounts", "0"]);
     let playground = Playground::start(command)?;
-    let addresses = playground
-        .role("master")
-        .filter_map(|m| m.address.as_deref());
-    let masters = addresses.collect::<Vec<_>>().join(",");
+    let masters = playground.masters();
     let quorum = Quorum {
         playground,
         masters,

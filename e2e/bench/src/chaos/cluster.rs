@@ -6,7 +6,8 @@ use forebay_proto::v1::{QuorumRequest, QuorumResponse, TransferRequest};
 use forebay_rpc::Dialer;
 use forebay_testkit::{
     daemon::Daemon,
-    process::{Forebay, Member, Playground},
+    playground::{Member, Playground},
+    process::Forebay,
 };
 use forebay_types::{Address, Addresses};
 use rustix::process::Signal;

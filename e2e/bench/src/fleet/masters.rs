@@ -5,7 +5,8 @@ use forebay_client::Master;
 use forebay_proto::v1::QuorumRequest;
 use forebay_testkit::{
     daemon::Daemon,
-    process::{Forebay, Member, Playground},
+    playground::{Member, Playground},
+    process::Forebay,
 };
 use forebay_types::{Address, Addresses};
 use std::{

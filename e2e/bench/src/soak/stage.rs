@@ -18,7 +18,8 @@ use forebay_testkit::{
     http::{get, metric},
     interrupt::Entered,
     node::{self, NodeFiles},
-    process::{Forebay, Playground, detach, wait_for_end},
+    playground::Playground,
+    process::{Forebay, detach, wait_for_end},
     s3::{self, Effect, FaultHandle},
 };
 use forebay_types::{Address, Addresses, MountSpec, SyncPolicy};

@@ -8,10 +8,7 @@ mod sqs_server;
 mod webhook;
 
 use crate::world::{BUCKET, World, eventually};
-use forebay_testkit::{
-    process::{Forebay, Playground},
-    s3::Backend,
-};
+use forebay_testkit::{playground::Playground, process::Forebay, s3::Backend};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, fs, path::Path, time::Duration};
 
@@ -103,12 +100,5 @@ fn cluster(world: &World, name: &str, options: &[&str]) -> Playground {
 }
 
 fn kill_leader(cluster: &Playground) {
-    use forebay_testkit::{daemon::Daemon, http};
-    eventually("the leader is killed", SOON, || {
-        let leader = cluster.role("master").find(|master| {
-            let metrics = http::get(&master.http, "/metrics").unwrap_or_default().1;
-            http::metric(&metrics, "forebay_master_raft_is_leader") > 0.0
-        });
-        leader.is_some_and(|leader| Daemon::new(leader).kill().is_ok())
-    });
+    cluster.kill(cluster.leader().unwrap()).unwrap();
 }

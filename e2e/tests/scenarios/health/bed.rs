@@ -7,10 +7,10 @@ use forebay_proto::v1;
 use forebay_rpc::Dialer;
 use forebay_testkit::{
     http::{get, get_within},
-    process::{Forebay, Member, Playground, Running, wait_for_end},
+    playground::{Member, Playground},
+    process::{Forebay, Running},
 };
 use forebay_types::Addresses;
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::{path::PathBuf, time::Duration};
 use tokio::runtime::Runtime;
@@ -19,7 +19,6 @@ use tokio::runtime::Runtime;
 const PATIENCE: Duration = Duration::from_mins(2);
 
 pub(super) struct Bed {
-    restarted: Vec<Running>,
     _ui: Running,
     /// The address of the console, and the path of its pages.
     console: (String, String),
@@ -44,11 +43,7 @@ impl Bed {
             .map(|arg| arg.replace("DIR", store.to_str().unwrap()));
         let cluster =
             Playground::start(command.arg(world.dir.path().join("cluster")).args(args)).unwrap();
-        let masters: Vec<_> = cluster
-            .role("master")
-            .filter_map(|it| it.address.clone())
-            .collect();
-        let masters = masters.join(",");
+        let masters = cluster.masters();
         let ui = Forebay::new("ui").unwrap().arg("--no-browser");
         let mut ui = ui.env("FOREBAY_MASTER", &masters).spawn().unwrap();
         let url = ui.line(PATIENCE).unwrap();
@@ -59,7 +54,6 @@ impl Bed {
             .split_once('/')
             .unwrap();
         Bed {
-            restarted: Vec::new(),
             _ui: ui,
             console: (address.to_owned(), format!("/{path}")),
             masters,
@@ -81,28 +75,23 @@ impl Bed {
 
     pub(super) fn kill(&self, role: &str, is_chosen: impl Fn(&Member) -> bool) -> Member {
         let member = self.cluster.role(role).find(|it| is_chosen(it)).unwrap();
-        kill_process(Pid::from_raw(member.pid as i32).unwrap(), Signal::KILL).unwrap();
-        wait_for_end(member.pid, PATIENCE).unwrap();
+        self.cluster.kill(member).unwrap();
         member.clone()
     }
 
-    pub(super) fn restart(&mut self, member: &Member) {
+    pub(super) fn restart(&self, member: &Member) {
         self.restart_as(member, |command| command);
     }
 
     /// Returns the pid.
     pub(super) fn restart_as(
-        &mut self,
+        &self,
         member: &Member,
         change: impl FnOnce(Forebay) -> Forebay,
     ) -> u32 {
-        let command = Forebay::new(&member.role)
-            .unwrap()
-            .arg("--config")
-            .arg(&member.config);
-        self.restarted
-            .push_mut(change(command).spawn().unwrap())
-            .pid()
+        let command = change(self.cluster.command(member).unwrap());
+        self.cluster.spawn(member, command).unwrap();
+        self.cluster.pid(member)
     }
 
     /// A directory of the playground, such as `worker-0`.

@@ -385,7 +385,7 @@ fn hold_a_read(bed: &mut Bed) -> Repair {
 
 #[test]
 fn the_console_answers_without_a_quorum_and_recovers() {
-    let mut bed = Bed::start("--masters=3 DIR");
+    let bed = Bed::start("--masters=3 DIR");
     let killed =
         [true, false].map(|is_leader| bed.kill("master", |it| it.leader == Some(is_leader)));
     bed.await_at("console", "NoLeader", true);

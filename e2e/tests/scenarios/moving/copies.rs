@@ -166,7 +166,10 @@ fn a_move_goes_on_after_an_interrupt_and_under_a_new_leader() {
     eventually("two thirds have moved", PATIENCE, || {
         cluster.old.keys().len() == 5
     });
-    cluster.leader().kill().unwrap();
+    cluster
+        .playground
+        .kill(cluster.playground.leader().unwrap())
+        .unwrap();
     c.lift();
     assert!(
         second.wait(PATIENCE).unwrap().success(),

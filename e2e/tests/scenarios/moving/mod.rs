@@ -11,9 +11,8 @@ use bytes::Bytes;
 use forebay_client::Master;
 use forebay_rpc::Dialer;
 use forebay_testkit::{
-    daemon::Daemon,
-    http::{get, metric},
-    process::{Forebay, Local, Playground},
+    playground::Playground,
+    process::{Forebay, Local},
     s3::{Backend as _, Memory, Query, S3Server},
 };
 use forebay_types::{Addresses, MountSpec, SyncPolicy};
@@ -99,11 +98,7 @@ impl Cluster {
         ]);
         let playground =
             Playground::start(command.arg(format!("/scratch={}", MountSpec::SCRATCH))).unwrap();
-        let masters = playground
-            .role("master")
-            .filter_map(|it| it.address.clone())
-            .collect::<Vec<_>>()
-            .join(",");
+        let masters = playground.masters();
         let [point, socket, file] =
             ["mount", "cluster/w0.sock", "fuse.toml"].map(|name| dir.path().join(name));
         let config = json!({"master": masters, "mount_point": point, "worker_socket": socket, "writable": true});
@@ -124,28 +119,9 @@ impl Cluster {
         }
     }
 
-    fn leader(&self) -> Daemon {
-        let leads = |http| {
-            get(http, "/metrics")
-                .is_some_and(|(_, text)| metric(&text, "forebay_master_raft_is_leader") > 0.0)
-        };
-        Daemon::new(
-            self.playground
-                .role("master")
-                .find(|it| leads(&it.http))
-                .unwrap(),
-        )
-    }
-
     /// The sum of a metric of the workers.
     fn metric(&self, name: &str) -> u64 {
-        let texts = self
-            .playground
-            .role("worker")
-            .filter_map(|it| get(&it.http, "/metrics"));
-        texts
-            .map(|(_, text)| metric(&text, &format!("forebay_worker_{name}")) as u64)
-            .sum()
+        self.playground.metric("worker", name)
     }
 
     fn mount_uri(&self, path: &str, uri: String, options: &[String]) -> Result<(), String> {

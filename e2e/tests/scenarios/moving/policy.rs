@@ -2,6 +2,7 @@
 
 use super::{Cluster, PATIENCE, THROUGH};
 use crate::world::{BUCKET, eventually};
+use forebay_testkit::daemon::Daemon;
 use forebay_testkit::{
     process::Forebay,
     s3::{Backend as _, Effect, Fault, Op},
@@ -250,7 +251,7 @@ fn the_late_deletion_of_a_former_leader_loses_no_write() {
         .inject(Fault::new(Effect::Hold).on(Op::Delete).below("d/").times(3));
     cluster.mount_both(&[THROUGH, "move_to=secondary", "move_include=d/*", DELETE]);
     assert!(late.wait_for_hits(3, PATIENCE));
-    let former = cluster.leader();
+    let former = Daemon::new(cluster.playground.leader().unwrap());
     former.stop().unwrap();
 
     let (mount, (done, acknowledged)) = (cluster.at("m"), mpsc::channel());

@@ -5,10 +5,7 @@ use super::{
     policy::{DELETE, MIGRATE},
 };
 use crate::world::eventually;
-use forebay_testkit::{
-    daemon::Daemon,
-    s3::{Effect, Fault, Op},
-};
+use forebay_testkit::s3::{Effect, Fault, Op};
 use std::{
     collections::BTreeMap,
     env,
@@ -74,13 +71,12 @@ fn move_under_load(direction: &str) {
     let (started, moved) = (Instant::now(), || from.server.stats().delete as usize);
     cluster.mount_both(&[THROUGH, direction, DELETE]);
 
-    let (mut victims, mut reads) = (
-        [
-            cluster.leader(),
-            Daemon::new(cluster.playground.role("worker").last().unwrap()),
-        ],
-        0,
-    );
+    let playground = &cluster.playground;
+    let victims = [
+        playground.leader().unwrap(),
+        playground.role("worker").last().unwrap(),
+    ];
+    let mut reads = 0;
     thread::scope(|scope| {
         // Both stay close to the files that are being moved.
         let writer = scope.spawn(|| {
@@ -97,10 +93,10 @@ fn move_under_load(direction: &str) {
                 thread::park_timeout(Duration::from_millis(5));
             }
         });
-        for (thirds, victim) in (1..).zip(&mut victims) {
+        for (thirds, victim) in (1..).zip(victims) {
             eventually("the move goes on", limit, || moved() > thirds * files / 3);
-            victim.kill().unwrap();
-            victim.start().and_then(|()| victim.ready()).unwrap();
+            playground.kill(victim).unwrap();
+            playground.restart(victim).unwrap();
         }
     });
     assert_eq!(cluster.fs("move /m")["files_left"], 0);

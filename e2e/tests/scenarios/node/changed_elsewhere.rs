@@ -1,11 +1,6 @@
 //! Calls by path on a file that is open for writing, while another node or the under store keeps it from being saved.
 
-use super::{
-    program::Program,
-    renamed_elsewhere::contents,
-    writing::{volume_at, writable_volume},
-    *,
-};
+use super::{program::Program, renamed_elsewhere::contents, *};
 use forebay_testkit::s3::{Effect, Fault, Op};
 
 const CATCH_UP: &str = "os.getxattr('.', 'user.forebay.current')";
@@ -24,14 +19,7 @@ struct Pair {
 impl Pair {
     fn start(mode: &str) -> Pair {
         let node = Node::in_cluster(1, 2);
-        let volumes = match mode {
-            "scratch" => scratch::volumes(&node),
-            mode => [
-                writable_volume(&node, mode),
-                node.attach(&volume_at(&node, 1)).unwrap(),
-            ],
-        };
-        node.await_workers();
+        let volumes = node.two_volumes(mode);
         let [mut here, mut there] = volumes.each_ref().map(|at| Program::start(at));
         here.run("os.mkdir('d'); os.chdir('d'); write('log', b'old')");
         there.run(&format!("{CATCH_UP}; os.chdir('d')"));

@@ -157,16 +157,16 @@ fn read_after_a_close_with_a_silent_leader(masters: u8) -> String {
     node.world.put_bytes("x/file", b"old");
     let reader = other_node(&node, true);
     let (file, there) = being_rewritten(&node, &reader);
-    let leader = Pid::from_raw(node.leader().pid.cast_signed()).unwrap();
+    let leader = node.playground.leader().unwrap();
 
-    kill_process(leader, Signal::STOP).unwrap();
+    node.playground.signal(leader, Signal::STOP).unwrap();
     let (seen, result) = mpsc::channel();
     thread::spawn(move || {
         drop(file);
         seen.send(fs::read_to_string(there).unwrap())
     });
     let during_the_silence = result.recv_timeout(SILENCE);
-    kill_process(leader, Signal::CONT).unwrap();
+    node.playground.signal(leader, Signal::CONT).unwrap();
     during_the_silence.or_else(|_| result.recv()).unwrap()
 }
 

@@ -7,7 +7,6 @@ use super::{
     writing::volume_at,
     *,
 };
-use forebay_testkit::process::wait_for_end;
 
 const OPEN: &str = "from fcntl import *; fd = os.open('file', os.O_RDWR | os.O_CREAT)";
 
@@ -365,13 +364,7 @@ fn a_lock_outlasts_an_outage_of_the_masters_and_changes_under_it_wait() {
         program.run("for name in os.listdir() + ['.']: os.stat(name)");
     }
 
-    let master = node.playground.role("master").next().unwrap();
-    kill_process(
-        Pid::from_raw(master.pid.cast_signed()).unwrap(),
-        Signal::KILL,
-    )
-    .unwrap();
-    wait_for_end(master.pid, PATIENCE).unwrap();
+    node.playground.kill(node.first_master()).unwrap();
     let changes = [
         "os.rename('old', 'new')",
         "os.remove('old')",
@@ -383,7 +376,7 @@ fn a_lock_outlasts_an_outage_of_the_masters_and_changes_under_it_wait() {
     holder.send("os.remove('journal'); os.write(fd, b'new'); os.fsync(fd); lockf(fd, LOCK_UN)");
     // The lock counts for about 20 s more.
     assert_eq!(holder.answer_within(Duration::from_secs(22)), None);
-    let _master = node.restart(master);
+    node.playground.restart(node.first_master()).unwrap();
 
     assert_eq!(
         others.map(|program| program.answer().unwrap()),

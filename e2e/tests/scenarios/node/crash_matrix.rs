@@ -14,12 +14,12 @@ use super::{
     *,
 };
 use forebay_testkit::{
+    playground::Member,
     proc::thread_states,
-    process::{Member, wait_for_end},
     s3::{Backend as _, Effect, Fault, FaultHandle, Op, Query, S3Server},
 };
 use ledger::{Entry, MOMENTS, Mode, Moment, Tree, Victim, WITNESSES, WaitsFor};
-use std::{collections::BTreeMap, io, net::SocketAddr};
+use std::{io, net::SocketAddr};
 
 fn send_signal(pid: u32, signal: Signal) -> rustix::io::Result<()> {
     kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal)
@@ -45,8 +45,8 @@ impl Drop for Stopped {
     }
 }
 
-/// A cluster in which one victim crashes again and again.
-struct Cluster {
+/// The crashes of one victim, again and again in the same cluster.
+struct Crashes {
     node: Node,
     victim: Victim,
     mode: Mode,
@@ -54,15 +54,13 @@ struct Cluster {
     /// In scratch, the volume of the other worker.
     other: Option<PathBuf>,
     store: SocketAddr,
-    /// The successors of the playground's processes, by their configuration.
-    restarted: BTreeMap<PathBuf, Running>,
     kills: usize,
     /// Crashes at which the call had not returned.
     interrupted: usize,
 }
 
-impl Cluster {
-    fn start(victim: Victim, mode: Mode) -> Cluster {
+impl Crashes {
+    fn start(victim: Victim, mode: Mode) -> Crashes {
         let node = Node::in_cluster(if victim == Victim::Leader { 3 } else { 1 }, 2);
         let (at, other) = match mode {
             Mode::Through => (writable_volume(&node, "through"), None),
@@ -72,14 +70,13 @@ impl Cluster {
                 (at, Some(other))
             }
         };
-        Cluster {
+        Crashes {
             at,
             other,
             store: node.world.server.address(),
             node,
             victim,
             mode,
-            restarted: BTreeMap::new(),
             kills: 0,
             interrupted: 0,
         }
@@ -146,12 +143,11 @@ impl Cluster {
         if self.victim != Victim::Leader {
             return self.node.worker(0).clone();
         }
-        self.node.leader()
+        self.node.playground.leader().unwrap().clone()
     }
 
     fn pid(&self, member: &Member) -> u32 {
-        let successor = self.restarted.get(&member.config);
-        successor.map_or(member.pid, Running::pid)
+        self.node.playground.pid(member)
     }
 
     fn stall(&self, moment: &Moment) -> (Option<Stopped>, Option<FaultHandle>) {
@@ -164,7 +160,9 @@ impl Cluster {
         match moment.waits_for {
             WaitsFor::FuseHost => stop(self.node.process.pid()),
             WaitsFor::Worker => stop(self.pid(self.node.worker(0))),
-            _ if self.mode == Mode::Scratch => stop(self.pid(&self.node.leader())),
+            _ if self.mode == Mode::Scratch => {
+                stop(self.pid(self.node.playground.leader().unwrap()))
+            }
             WaitsFor::Copy if self.mode == Mode::Back => stop(self.pid(self.node.worker(1))),
             WaitsFor::Copy => hold(Op::Put),
             WaitsFor::Store(op) => hold(op),
@@ -196,11 +194,11 @@ impl Cluster {
         match self.victim {
             Victim::Program => {}
             Victim::FuseHost => self.node.replace_host(true),
-            Victim::Worker | Victim::Leader => self.restart(member),
+            Victim::Worker | Victim::Leader => self.node.playground.restart(member).unwrap(),
             Victim::Node => {
                 self.abort_mounts();
                 self.node.keeper.kill();
-                self.restart(member);
+                self.node.playground.restart(member).unwrap();
                 self.node.keeper = start_keeper(self.node.world.dir.path());
                 self.node.replace_host(true);
                 for worker in 0..self.mounts().count() {
@@ -221,12 +219,6 @@ impl Cluster {
                 });
             }
         }
-    }
-
-    fn restart(&mut self, member: &Member) {
-        wait_for_end(self.pid(member), RECOVERY).unwrap();
-        let successor = self.node.restart(member);
-        self.restarted.insert(member.config.clone(), successor);
     }
 
     /// Fails the calls that wait. Until then, a killed keeper cannot exit if it waits for a directory that they have locked.
@@ -298,7 +290,7 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
+impl Drop for Crashes {
     fn drop(&mut self) {
         self.node.process.signal(Signal::KILL);
         self.abort_mounts();
@@ -322,7 +314,7 @@ fn mounted(dir: &Path) -> io::Result<Tree> {
 /// Runs all moments in all modes, and returns the number of SIGKILLs.
 fn crash_at_every_moment(victim: Victim) -> usize {
     let run = |mode: Mode| {
-        let mut cluster = Cluster::start(victim, mode);
+        let mut cluster = Crashes::start(victim, mode);
         let mut ledger = Vec::new();
         for moment in &MOMENTS {
             let entry = cluster.crash(moment);

@@ -117,14 +117,13 @@ fn an_append_to_a_stored_file_sends_only_itself() {
 fn changes_survive_the_loss_of_what_each_process_knew_of_them() {
     let (mut node, at) = start();
     let mut program = writer(&node, &at);
-    let mut workers = Vec::new();
     for victim in [None, Some(0), Some(1)] {
         program.run("put(0, 3 * M); both(os.fsync); put(3 * M, 20 * M); put(M, 9)");
         match victim {
             None => node.replace_host(true),
             Some(n) => {
                 node.signal_worker(n, Signal::KILL);
-                workers.push(node.restart_worker(n));
+                node.restart_worker(n);
                 node.await_workers();
             }
         }
@@ -158,7 +157,7 @@ fn a_restarted_holder_finishes_its_last_record() {
     )
     .unwrap();
     refusal.lift();
-    let _holder = node.restart_worker(1);
+    node.restart_worker(1);
     node.await_object("f", &model(&node));
 }
 
@@ -212,7 +211,7 @@ fn the_cache_gets_the_checksums_of_the_last_change() {
     node.await_clean();
     // The next process verifies the pages.
     node.signal_worker(0, Signal::KILL);
-    let _worker = node.restart_worker(0);
+    node.restart_worker(0);
     node.await_workers();
     program.run("fds = [os.open(path, os.O_RDONLY) for path in paths]; both(os.posix_fadvise, 0, 0, os.POSIX_FADV_DONTNEED)");
     program.run("assert len(set(both(os.read, 20 * M))) == 1");

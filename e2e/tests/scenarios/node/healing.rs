@@ -1,13 +1,8 @@
 //! A cluster goes on after its masters have lost their disks: from nothing, from a store of backups, or from a survivor.
 
 use super::{
-    program::Program,
-    restore::{Cluster, assert_own_bytes},
-    write_back::RECOVERY,
-    writing::writable_volume,
-    *,
+    program::Program, restore::assert_own_bytes, write_back::RECOVERY, writing::writable_volume, *,
 };
-use crate::releases::{kill, run};
 use forebay_proto::{
     convert::mount_request,
     v1::{
@@ -74,42 +69,41 @@ impl Node {
     }
 
     /// Starts a master that was killed with a new disk, and with the file in which the operator names its cluster.
-    fn start_empty(&self, master: usize, cluster: &str) -> Running {
-        let dir = self.world.dir.path();
-        let config = &self.playground.role("master").nth(master).unwrap().config;
-        fs::remove_dir_all(dir.join(format!("pg/master-{master}"))).unwrap();
-        fs::write(config.with_extension("cluster"), cluster).unwrap();
-        let command = Forebay::new("master")
-            .unwrap()
-            .env("FOREBAY_SEAL_KEY", dir.join("key").to_str().unwrap());
-        let running = command.arg("--config").arg(config).spawn().unwrap();
+    fn start_empty(&self, master: usize, cluster: &str) {
+        let playground = &self.playground;
+        fs::remove_dir_all(self.path(&format!("pg/master-{master}"))).unwrap();
+        let master = playground.role("master").nth(master).unwrap();
+        fs::write(master.config.with_extension("cluster"), cluster).unwrap();
+        playground
+            .spawn(master, playground.command(master).unwrap())
+            .unwrap();
         eventually("it waits", PATIENCE, || {
-            running.stderr().contains("this master is empty")
+            playground
+                .log(master)
+                .unwrap()
+                .contains("this master is empty")
         });
-        running
     }
 
     fn await_voters(&self) {
         eventually("all masters vote", RECOVERY, || {
-            run(&self.master.addresses().to_string(), "quorum status --json")
+            self.run("quorum status --json")
                 .matches(r#""voter":true"#)
                 .count()
                 == 3
         });
     }
-}
 
-impl Cluster {
-    fn lose_disk(&mut self) {
-        let id = self.node.report().cluster;
-        self.kill();
-        self.successor = Some(self.node.start_empty(0, &id));
+    fn lose_disk(&self) {
+        let id = self.report().cluster;
+        self.kill_master();
+        self.start_empty(0, &id);
     }
 
-    fn recover(&mut self, id: &str) {
-        self.restart(|cluster, dir| {
+    fn recover(&self, id: &str) {
+        self.restart_master(|dir| {
             fs::remove_dir_all(dir).unwrap();
-            cluster.with_config("recover").arg(id).output().unwrap();
+            self.with_config("recover").arg(id).output().unwrap();
         });
     }
 }
@@ -121,15 +115,14 @@ fn assert_says(text: &str, part: &str) {
 
 #[test]
 fn after_recover_programs_read_on_and_their_files_reach_the_store() {
-    let mut cluster = Cluster::start();
-    let at = writable_volume(&cluster.node, "back");
+    let node = Node::with_animals();
+    let at = writable_volume(&node, "back");
     assert_own_bytes(&at, "cats");
-    let refusal = cluster.node.refuse_uploads("cats/");
+    let refusal = node.refuse_uploads("cats/");
     let mut program = Program::start(&at);
     fs::write(at.join("cats/closed"), "closed").unwrap();
     program.run("log = open('cats/open', 'wb', 0); log.write(b'before'); os.fsync(log)");
-    cluster.recover(&cluster.node.report().cluster);
-    let node = &cluster.node;
+    node.recover(&node.report().cluster);
     node.mount("/ns/x", "x", &node.world.credentials.secret_key, "back")
         .unwrap();
     for dir in ["dogs", "cats"] {
@@ -146,33 +139,32 @@ fn after_recover_programs_read_on_and_their_files_reach_the_store() {
         });
     }
     node.await_clean();
-    let problems = cluster.run("fs problems /");
+    let problems = node.run("fs problems /");
     assert!(!problems.contains("cats/"), "{problems}");
-    assert_says(&cluster.run("report"), "started empty");
+    assert_says(&node.run("report"), "started empty");
 }
 
 #[test]
 fn a_file_that_is_open_during_a_loss_is_in_no_conflict_with_itself() {
     // A stopped worker never sees that the mount is missing.
     for is_worker_stopped in [true, false] {
-        let mut cluster = Cluster::start();
-        let at = writable_volume(&cluster.node, "back");
+        let node = Node::with_animals();
+        let at = writable_volume(&node, "back");
         assert_own_bytes(&at, "cats");
         let mut program = Program::start(&at);
         program.run("log = open('cats/open', 'wb', 0); log.write(b'before'); os.fsync(log)");
         if is_worker_stopped {
-            cluster.node.signal_worker(0, Signal::STOP);
+            node.signal_worker(0, Signal::STOP);
         }
-        cluster.recover(&cluster.node.report().cluster);
-        let node = &cluster.node;
+        node.recover(&node.report().cluster);
         if !is_worker_stopped {
             eventually("the worker misses the mount", RECOVERY, || {
-                cluster.run("fs problems /").contains("cats/open")
+                node.run("fs problems /").contains("cats/open")
             });
         }
         node.mount("/ns/x", "x", &node.world.credentials.secret_key, "back")
             .unwrap();
-        cluster.run("fs ls /ns/x/cats");
+        node.run("fs ls /ns/x/cats");
         node.signal_worker(0, Signal::CONT);
         node.await_object("cats/open", b"before");
         assert_own_bytes(&at, "cats");
@@ -180,7 +172,7 @@ fn a_file_that_is_open_during_a_loss_is_in_no_conflict_with_itself() {
         program.end();
         node.await_object("cats/open", b"before, after");
         node.await_clean();
-        let problems = cluster.run("fs problems /");
+        let problems = node.run("fs problems /");
         assert!(!problems.contains("cats/"), "{problems}");
     }
 }
@@ -188,28 +180,27 @@ fn a_file_that_is_open_during_a_loss_is_in_no_conflict_with_itself() {
 #[test]
 fn names_lead_to_their_dirty_files_after_a_loss() {
     for has_backup in [false, true] {
-        let mut cluster = Cluster::start();
-        let at = writable_volume(&cluster.node, "back");
+        let node = Node::with_animals();
+        let at = writable_volume(&node, "back");
         fs::create_dir(at.join("next")).unwrap();
-        cluster.back_up();
+        node.back_up();
         fs::rename(at.join("next"), at.join("run")).unwrap();
         fs::create_dir(at.join("next")).unwrap();
         let write = |name: &str, text: &str| fs::write(at.join("run").join(name), text).unwrap();
         write("log", "1");
         write("model", "1");
-        cluster.node.await_clean();
+        node.await_clean();
         let former = fs::metadata(at.join("run")).unwrap().ino();
-        let refusal = cluster.node.refuse_uploads("run/");
+        let refusal = node.refuse_uploads("run/");
         for name in ["log", "model", "removed", "renamed"] {
             write(name, "2");
         }
         if has_backup {
-            cluster.restore();
+            node.restore();
             // The mount has `sync=never`.
-            cluster.run("fs sync --recursive /ns/x");
+            node.run("fs sync --recursive /ns/x");
         } else {
-            cluster.recover(&cluster.node.report().cluster);
-            let node = &cluster.node;
+            node.recover(&node.report().cluster);
             node.mount("/ns/x", "x", &node.world.credentials.secret_key, "back")
                 .unwrap();
         }
@@ -229,28 +220,26 @@ fn names_lead_to_their_dirty_files_after_a_loss() {
         program.end();
         refusal.lift();
         for (name, content) in [("final", "2"), ("log", "23"), ("model", "3")] {
-            cluster
-                .node
-                .await_object(&format!("run/{name}"), content.as_bytes());
+            node.await_object(&format!("run/{name}"), content.as_bytes());
         }
-        cluster.node.await_clean();
-        cluster.run("fs sync --recursive /ns/x");
+        node.await_clean();
+        node.run("fs sync --recursive /ns/x");
         assert_eq!(names(&at.join("run")), ["final", "log", "model"]);
     }
 }
 
 #[test]
 fn a_backup_destroys_neither_other_files_nor_the_one_from_before_a_loss() {
-    let mut cluster = Cluster::start();
-    let dir = cluster.path("backup");
-    let own = cluster.path("backup/files/20260101-1-thesis.txt");
+    let node = Node::with_animals();
+    let dir = node.path("backup");
+    let own = node.path("backup/files/20260101-1-thesis.txt");
     fs::create_dir_all(own.with_file_name("photos")).unwrap();
     fs::write(&own, "mine").unwrap();
-    cluster.node.mount_well("/ns/x", "x");
-    cluster.back_up();
-    cluster.recover(&cluster.node.report().cluster);
-    cluster.back_up();
-    cluster.back_up();
+    node.mount_well("/ns/x", "x");
+    node.back_up();
+    node.recover(&node.report().cluster);
+    node.back_up();
+    node.back_up();
     let listed = fs::read_to_string(dir.join("backup.json"))
         .unwrap()
         .matches("crc32c")
@@ -263,41 +252,35 @@ fn a_backup_destroys_neither_other_files_nor_the_one_from_before_a_loss() {
         .into_iter()
         .find(|name| name.starts_with("before-loss-"))
         .unwrap();
-    cluster.restart(|cluster, data| {
+    node.restart_master(|data| {
         fs::remove_dir_all(data).unwrap();
-        cluster
-            .with_config("restore")
+        node.with_config("restore")
             .arg(dir.join(kept))
             .output()
             .unwrap();
     });
-    assert_eq!(cluster.node.report().mounts.len(), 1);
+    assert_eq!(node.report().mounts.len(), 1);
 }
 
 #[test]
 fn a_uri_is_no_directory_and_half_a_restore_no_new_cluster() {
-    let mut cluster = Cluster::start();
-    let masters = cluster.node.master.addresses().to_string();
+    let node = Node::with_animals();
+    let masters = node.master.addresses().to_string();
     let backup = Forebay::new("backup")
         .unwrap()
         .args(["s3://backups/x", "--master", &masters]);
     assert_says(&backup.output().unwrap_err().to_string(), "is a URI");
-    cluster.back_up();
-    let manifest = cluster.path("backup/backup.json");
+    node.back_up();
+    let manifest = node.path("backup/backup.json");
     let whole = fs::read_to_string(&manifest).unwrap();
-    fs::write(
-        &manifest,
-        whole.replace(&cluster.node.report().cluster, "another"),
-    )
-    .unwrap();
-    cluster.kill();
-    fs::remove_dir_all(cluster.path("pg/master-0")).unwrap();
-    cluster
-        .with_config("restore")
-        .arg(cluster.path("backup"))
+    fs::write(&manifest, whole.replace(&node.report().cluster, "another")).unwrap();
+    node.kill_master();
+    fs::remove_dir_all(node.path("pg/master-0")).unwrap();
+    node.with_config("restore")
+        .arg(node.path("backup"))
         .output()
         .unwrap_err();
-    let master = cluster.with_config("master").spawn().unwrap();
+    let master = node.with_config("master").spawn().unwrap();
     eventually("it refuses", PATIENCE, || {
         master.stderr().contains("is incomplete")
     });
@@ -306,14 +289,14 @@ fn a_uri_is_no_directory_and_half_a_restore_no_new_cluster() {
 /// Such a kernel keeps the names of lost inodes for their lease, here an hour.
 #[test]
 fn paths_work_after_a_loss_on_an_old_kernel() {
-    let mut cluster = Cluster::start();
-    cluster.node.use_old_kernel();
-    cluster.node.mount_well("/ns/x", "x");
-    let at = cluster.attach("1");
+    let mut node = Node::with_animals();
+    node.use_old_kernel();
+    node.mount_well("/ns/x", "x");
+    let at = node.attach_x("1");
     assert_own_bytes(&at, "cats");
     assert!(at.join("dogs").is_dir());
-    cluster.recover(&cluster.node.report().cluster);
-    cluster.node.mount_well("/ns/x", "x");
+    node.recover(&node.report().cluster);
+    node.mount_well("/ns/x", "x");
     for dir in ["owls", "dogs", "cats"] {
         assert_own_bytes(&at, dir);
     }
@@ -321,30 +304,30 @@ fn paths_work_after_a_loss_on_an_old_kernel() {
 
 #[test]
 fn workers_refuse_the_masters_of_another_cluster() {
-    let mut cluster = Cluster::start();
-    let own = cluster.node.report().cluster;
-    cluster.recover("0b5a3c52-2d1c-4b7e-9a53-0f8f5a1d2c3e");
-    cluster.node.signal_worker(0, Signal::KILL);
+    let node = Node::with_animals();
+    let own = node.report().cluster;
+    node.recover("0b5a3c52-2d1c-4b7e-9a53-0f8f5a1d2c3e");
+    node.signal_worker(0, Signal::KILL);
     let worker = Forebay::new("worker")
         .unwrap()
         .arg("--config")
-        .arg(&cluster.node.worker(0).config);
+        .arg(&node.worker(0).config);
     assert_says(
         &worker.output().unwrap_err().to_string(),
         &format!("forebay recover {own}"),
     );
-    assert_eq!(cluster.node.report().workers, []);
+    assert_eq!(node.report().workers, []);
 }
 
 #[test]
 fn the_newest_whole_backup_is_restored_and_all_stay_until_they_are_released() {
-    let mut cluster = Cluster::start();
+    let node = Node::with_animals();
     let [expired, whole, damaged, foreign] = ["a", "b", "c", "d"].map(|name| {
-        cluster.node.mount_well(&format!("/ns/{name}"), "x");
-        cluster.node.store_backup(3)
+        node.mount_well(&format!("/ns/{name}"), "x");
+        node.store_backup(3)
     });
-    let world = &cluster.node.world;
-    let id = cluster.node.report().cluster;
+    let world = &node.world;
+    let id = node.report().cluster;
     let text = |key| String::from_utf8(world.stored(key).unwrap()).unwrap();
     assert!(world.stored(&expired).is_none());
     world.put_bytes(&foreign, text(&foreign).replace(&id, "another").as_bytes());
@@ -364,8 +347,7 @@ fn the_newest_whole_backup_is_restored_and_all_stay_until_they_are_released() {
         size,
     );
 
-    cluster.lose_disk();
-    let node = &cluster.node;
+    node.lose_disk();
     node.heal(0, Some(&node.backups("backups"))).unwrap();
     let report = node.report();
     assert_eq!(report.mounts.len(), 2);
@@ -377,7 +359,7 @@ fn the_newest_whole_backup_is_restored_and_all_stay_until_they_are_released() {
     let are_kept = || [&whole, &damaged, &foreign].map(|key| node.world.stored(key).is_some());
     node.store_backup(1);
     assert_eq!(are_kept(), [true; 3]);
-    cluster.run("release-lost");
+    node.run("release-lost");
     node.store_backup(1);
     assert_eq!(
         (are_kept(), node.report().loss),
@@ -387,12 +369,11 @@ fn the_newest_whole_backup_is_restored_and_all_stay_until_they_are_released() {
 
 #[test]
 fn healing_waits_while_the_backups_are_unreachable_missing_or_damaged() {
-    let mut cluster = Cluster::start();
-    cluster.node.mount_well("/ns/x", "x");
-    let manifest = cluster.node.store_backup(1);
-    cluster.lose_disk();
-    let node = &cluster.node;
-    let world = &cluster.node.world;
+    let node = Node::with_animals();
+    node.mount_well("/ns/x", "x");
+    let manifest = node.store_backup(1);
+    node.lose_disk();
+    let world = &node.world;
     let heal = |prefix| node.heal(0, Some(&node.backups(prefix)));
     let fault = world
         .server
@@ -417,12 +398,13 @@ fn healing_waits_while_the_backups_are_unreachable_missing_or_damaged() {
 fn one_of_three_empty_masters_is_healed_when_all_answer() {
     let node = Node::in_cluster(3, 1);
     let id = node.report().cluster;
-    node.playground
-        .role("master")
-        .for_each(|master| kill(master.pid));
-    let _two = [0, 1].map(|master| node.start_empty(master, &id));
+    for master in node.playground.role("master") {
+        node.playground.kill(master).unwrap();
+    }
+    node.start_empty(0, &id);
+    node.start_empty(1, &id);
     assert_says(&node.heal(0, None).unwrap_err(), "does not answer");
-    let _third = node.start_empty(2, &id);
+    node.start_empty(2, &id);
     assert_says(&node.heal(1, None).unwrap_err(), "master 1 is empty, too");
     node.heal(0, None).unwrap();
     node.await_voters();
@@ -445,20 +427,20 @@ fn a_survivor_goes_on_only_when_it_is_forced_and_the_others_are_empty() {
     };
     assert_says(&force(2), "have a leader");
     // So the survivor has all that is acknowledged.
-    kill(masters[0].pid);
+    node.playground.kill(masters[0]).unwrap();
     fs::write(at.join("file"), "kept").unwrap();
     fs::set_permissions(at.join("file"), fs::Permissions::from_mode(0o600)).unwrap();
-    kill(masters[1].pid);
-    let _first = node.start_empty(0, &id);
+    node.playground.kill(masters[1]).unwrap();
+    node.start_empty(0, &id);
     eventually("it refuses", PATIENCE, || {
         force(2).contains("does not answer")
     });
-    let mut second = node.start_empty(1, &id);
-    second.line(PATIENCE).unwrap();
+    node.start_empty(1, &id);
+    node.playground.await_ready(masters[1]).unwrap();
     assert_says(&force(1), "this master is empty");
     assert_says(&force(2), "went on from master 3 alone");
     node.await_voters();
-    kill(masters[2].pid);
+    node.playground.kill(masters[2]).unwrap();
     fs::write(at.join("later"), "written").unwrap();
     let file = node
         .attach(&node.volume("new", "/ns/x"))

@@ -260,9 +260,9 @@ fn the_next_leader_finishes_a_rename_over_a_file_that_was_read() {
     let deletion = node.world.server.inject(deletion.times(1));
     program.send("os.rename('new', 'old')");
     assert!(deletion.wait_for_hits(1, PATIENCE));
-    let leader = Pid::from_raw(node.leader().pid.cast_signed()).unwrap();
+    let leader = node.playground.leader().unwrap();
     node.process.signal(Signal::STOP);
-    kill_process(leader, Signal::KILL).unwrap();
+    node.playground.kill(leader).unwrap();
     // The next leader finds the copy before the call is repeated.
     run(&node.master.addresses().to_string(), "fs sync /ns/x");
     node.process.signal(Signal::CONT);

@@ -8,10 +8,7 @@ use crate::{
     write_faults::fail_to_write,
     writing::{BACK, THROUGH, await_closed},
 };
-use forebay_testkit::{
-    process::wait_for_end,
-    s3::{Effect, Fault, S3Server},
-};
+use forebay_testkit::s3::{Effect, Fault, S3Server};
 use rustix::io::Errno;
 use std::{env, io::Write as _};
 use tokio::net::TcpSocket;
@@ -129,13 +126,7 @@ fn outlast_the_masters(mode: &str) {
     opening.run("assert open('old').read() == 'acknowledged'");
     closing.run("file = open('new', 'wb', 0); file.write(b'new')");
 
-    let master = node.playground.role("master").next().unwrap();
-    kill_process(
-        Pid::from_raw(master.pid.cast_signed()).unwrap(),
-        Signal::KILL,
-    )
-    .unwrap();
-    wait_for_end(master.pid, PATIENCE).unwrap();
+    node.playground.kill(node.first_master()).unwrap();
     opening.run("assert open('old').read() == 'acknowledged'");
     opening.send("open('old', 'wb')");
     closing.send("file.close()");
@@ -143,7 +134,7 @@ fn outlast_the_masters(mode: &str) {
     let closed = if mode == "back" { "ok" } else { "EIO" };
     assert_eq!(closing.answer().as_deref(), Some(closed));
 
-    let _master = node.restart(master);
+    node.playground.restart(node.first_master()).unwrap();
     eventually("writing works again", RECOVERY, || {
         opening.send("write('later', b'later')");
         opening.answer().as_deref() == Some("ok")

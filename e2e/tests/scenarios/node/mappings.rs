@@ -3,7 +3,6 @@
 use super::{
     in_place::{CREATE, content},
     program::Program,
-    write_back::RECOVERY,
     writing::{volume_at, writable_volume},
     *,
 };
@@ -12,7 +11,7 @@ use crate::{
     writing::{BACK, THROUGH},
 };
 use forebay_testkit::{
-    process::{Local, wait_for_end},
+    process::Local,
     s3::{Effect, Fault, Op},
 };
 use std::os::unix::fs::MetadataExt as _;
@@ -184,7 +183,7 @@ fn the_worker_uploads_what_msync_has_synced_after_a_reboot() {
     program.end();
     unmount(&at, UnmountFlags::DETACH).unwrap();
     refusal.lift();
-    let _worker = node.restart_worker(0);
+    node.restart_worker(0);
     node.await_object("file", &content("a"));
     node.await_clean();
 }
@@ -194,9 +193,9 @@ fn a_worker_can_stop_while_a_file_is_mapped() {
     let (node, _at, mut program) = with_one_copy();
     program.run("m[:1] = b'a'; m.flush()");
     node.signal_worker(0, Signal::TERM);
-    wait_for_end(node.worker(0).pid, RECOVERY).unwrap();
+    node.playground.await_end(node.worker(0)).unwrap();
     assert!(node.object("file") == Some(content("a")));
-    let _worker = node.restart_worker(0);
+    node.restart_worker(0);
     program.run("m[1:2] = b'b'; m.close(); os.close(fd)");
     node.await_object("file", &content("ab"));
     node.await_clean();

@@ -9,13 +9,11 @@ mod rolling;
 use super::{write_back::RECOVERY, *};
 use crate::releases::{command, program, run};
 use forebay_testkit::{
-    process::{Member, wait_for_end},
+    playground::Member,
+    process::wait_for_end,
     s3::{Backend as _, Query},
 };
-use std::{
-    collections::BTreeMap,
-    process::{Child, Command, Stdio},
-};
+use std::process::{Child, Command, Stdio};
 
 /// Writes, renames and reads files until a file `stop` exists, and counts its rounds in the file `rounds`.
 const LOAD: &str = "
@@ -54,8 +52,6 @@ impl Version {
 
 struct Cluster {
     node: Node,
-    /// The successors of members of the playground, by their configurations.
-    replaced: BTreeMap<PathBuf, Running>,
     /// None, or one that writes through and one that writes back.
     loads: Vec<Child>,
 }
@@ -67,7 +63,6 @@ impl Cluster {
     fn upgraded(masters: Version, workers: Version, host: Version) -> Cluster {
         let mut cluster = Cluster {
             node: Node::of(&Version::Old.program(), 1, 2, &[]),
-            replaced: BTreeMap::new(),
             loads: Vec::new(),
         };
         for (role, version) in [("master", masters), ("worker", workers)] {
@@ -107,12 +102,7 @@ impl Cluster {
                 .unwrap()
         });
         let loads = loads.collect();
-        let replaced = BTreeMap::new();
-        Cluster {
-            node,
-            replaced,
-            loads,
-        }
+        Cluster { node, loads }
     }
 
     fn masters(&self) -> String {
@@ -147,41 +137,28 @@ impl Cluster {
         });
         for master in self.members("master") {
             assert!(
-                wait_for_end(self.pid(&master), Duration::ZERO).is_err(),
+                wait_for_end(self.node.playground.pid(&master), Duration::ZERO).is_err(),
                 "master {:?} has stopped",
                 master.id
             );
         }
     }
 
-    fn pid(&self, member: &Member) -> u32 {
-        self.replaced
-            .get(&member.config)
-            .map_or(member.pid, Running::pid)
-    }
-
     fn stop(&self, member: &Member) {
-        self.signal(member, Signal::TERM);
-    }
-
-    /// Waits until the signal has ended it.
-    fn signal(&self, member: &Member, signal: Signal) {
-        let pid = self.pid(member);
-        kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal).unwrap();
-        wait_for_end(pid, 3 * RECOVERY).unwrap();
+        self.node.playground.end(member, Signal::TERM).unwrap();
     }
 
     fn daemon(&self, member: &Member, program: &Path) -> Forebay {
-        let key = self.node.world.dir.path().join("key");
-        let command =
-            Forebay::at(program, &member.role).env("FOREBAY_SEAL_KEY", key.to_str().unwrap());
-        command.arg("--config").arg(&member.config)
+        let command = Forebay::at(program, &member.role);
+        self.node.playground.configured(command, member)
     }
 
-    fn launch(&mut self, member: &Member, program: &Path) {
-        let mut process = self.daemon(member, program).spawn().unwrap();
-        process.line(RECOVERY).unwrap();
-        self.replaced.insert(member.config.clone(), process);
+    fn launch(&self, member: &Member, program: &Path) {
+        let playground = &self.node.playground;
+        playground
+            .spawn(member, self.daemon(member, program))
+            .unwrap();
+        playground.await_ready(member).unwrap();
     }
 
     fn replace(&mut self, role: &str, version: Version) {
@@ -194,7 +171,7 @@ impl Cluster {
     /// Kills the worker of the node, and starts a successor.
     fn kill_own_worker(&mut self, successor: Version) {
         let worker = self.members("worker").remove(0);
-        self.signal(&worker, Signal::KILL);
+        self.node.playground.kill(&worker).unwrap();
         self.launch(&worker, &successor.program());
         self.node.await_workers();
     }

@@ -47,7 +47,8 @@ use forebay_rpc::Dialer;
 use forebay_seal::SealKey;
 use forebay_testkit::{
     node,
-    process::{Forebay, Playground, Running, forebay},
+    playground::Playground,
+    process::{Forebay, Running, forebay},
     s3::Content,
 };
 use forebay_types::{Address, Addresses, Code, Credentials, MountSpec, SyncPolicy};
@@ -143,8 +144,7 @@ impl Node {
                 "0",
             ]);
         let playground = Playground::start(command).unwrap();
-        let addresses = playground.role("master").filter_map(|m| m.address.clone());
-        let addresses = addresses.collect::<Vec<_>>().join(",");
+        let addresses = playground.masters();
         let runtime = Runtime::new().unwrap();
         let _inside = runtime.enter();
         let master = Master::new(&Dialer::new(), addresses.parse::<Addresses>().unwrap());
@@ -479,8 +479,7 @@ fn a_wrong_secret_is_told_and_the_right_one_mends_it() {
     let at = node.attach(&node.volume("1", "/ns/x")).unwrap();
     assert_same(&at.join("file"), &content);
     // What lies on the masters' disk is sealed.
-    let master = node.playground.role("master").next().unwrap();
-    let dir = master.config.parent().unwrap();
+    let dir = node.first_master().config.parent().unwrap();
     let secret = node.world.credentials.secret_key.as_bytes();
     for file in walkdir::WalkDir::new(dir)
         .into_iter()
@@ -509,19 +508,14 @@ fn a_cluster_without_masters_holds_up_no_volume_of_another() {
     let other = Forebay::new("playground").unwrap().arg(dir.join("pg2"));
     let other = other.args(["--masters", "1", "--workers", "1", "--mounts", "0"]);
     let other = Playground::start(other.arg(format!("file://{}", data.display()))).unwrap();
-    let master = other.role("master").next().unwrap();
     let dead = Volume {
-        masters: master.address.clone().unwrap(),
+        masters: other.masters(),
         worker_socket: String::new(),
         ..node.volume("dead", "/")
     };
     let at = node.attach(&dead).unwrap();
     assert_eq!(names(&at), ["other"]);
-    kill_process(
-        Pid::from_raw(master.pid.cast_signed()).unwrap(),
-        Signal::KILL,
-    )
-    .unwrap();
+    other.kill(other.first("master")).unwrap();
     let states = || {
         let mut request = tonic::Request::new(VolumesRequest {});
         // As long as the CSI driver waits.
@@ -549,8 +543,7 @@ fn a_volume_whose_masters_are_gone_can_be_detached_all_the_same() {
     let at = node.attach(&node.volume("1", "/ns/x")).unwrap();
     assert_eq!(names(&at), ["file"]);
     node.process.kill();
-    let master = node.playground.role("master").next().unwrap().pid;
-    kill_process(Pid::from_raw(master.cast_signed()).unwrap(), Signal::KILL).unwrap();
+    node.playground.kill(node.first_master()).unwrap();
     node.process = start_host(node.world.dir.path());
     eventually("it says what it waits for", 2 * PATIENCE, || {
         let volumes = node.volumes();

@@ -1,10 +1,6 @@
 //! The [random programs](crate::model) in a cluster of two nodes, whose FUSE host is killed now and then.
 
-use super::{
-    write_back::SOON,
-    writing::{volume_at, writable_volume},
-    *,
-};
+use super::{write_back::SOON, *};
 use crate::model::{
     Runner,
     bed::{Bed, Mode, Objects, compare_with_store, with_directories, write_files},
@@ -30,18 +26,11 @@ fn catch_up(mount: &Path) {
 impl Cluster {
     fn start(mode: Mode) -> Cluster {
         let node = Node::in_playground(1, 2, &SOON);
-        let write = if mode == Mode::Back {
-            "back"
-        } else {
-            "through"
-        };
-        let roots = if mode == Mode::Scratch {
-            scratch::volumes(&node)
-        } else {
-            let first = writable_volume(&node, write);
-            [first, node.attach(&volume_at(&node, 1)).unwrap()]
-        };
-        node.await_workers();
+        let roots = node.two_volumes(match mode {
+            Mode::Through => "through",
+            Mode::Back => "back",
+            Mode::Scratch => "scratch",
+        });
         Cluster {
             observer: node.attach(&node.volume("3", "/ns/x")).unwrap(),
             node,

@@ -1,6 +1,6 @@
 //! Names across nodes: one node gets a free one, and all see what others have done.
 
-use super::{program::Program, scratch, writing::volume_at, *};
+use super::{program::Program, writing::volume_at, *};
 
 /// Programs in the volumes of two nodes, whose mount has these options.
 pub(super) fn two_programs(node: &Node, mode: &str, options: &[(&str, &str)]) -> [Program; 2] {
@@ -15,12 +15,7 @@ pub(super) fn in_each_mode(check: impl Fn(&Node, [Program; 2])) {
     for mode in ["through", "back", "scratch"] {
         println!("{mode}");
         let node = Node::in_cluster(1, 2);
-        let programs = if mode == "scratch" {
-            scratch::volumes(&node).map(|at| Program::start(&at))
-        } else {
-            two_programs(&node, mode, &[])
-        };
-        check(&node, programs);
+        check(&node, node.two_volumes(mode).map(|at| Program::start(&at)));
         node.await_clean();
     }
 }

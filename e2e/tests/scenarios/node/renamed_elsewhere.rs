@@ -3,7 +3,7 @@
 use super::{
     program::Program,
     write_back::{RECOVERY, SOON},
-    writing::{volume_at, writable_volume},
+    writing::writable_volume,
     *,
 };
 use crate::store::Store;
@@ -55,8 +55,7 @@ fn rotate(node: &Node, volumes: &[PathBuf; 2]) {
 fn each_name_has_its_own_bytes_in_a_bucket() {
     for mode in ["through", "back"] {
         let node = Node::in_cluster(1, 2);
-        let here = writable_volume(&node, mode);
-        rotate(&node, &[here, node.attach(&volume_at(&node, 1)).unwrap()]);
+        rotate(&node, &node.two_volumes(mode));
     }
 }
 
@@ -73,9 +72,7 @@ pub(super) const FSYNC: &str = "os.fsync(log.fileno())";
 /// Node 1 writes `old/log`, which node 0 has open, and keeps its size. Then the node `renamer` renames the file or its
 /// directory.
 pub(super) fn rename_after_overwrite(node: &Node, save: &str, renamer: usize, rename: &str) {
-    let here = writable_volume(node, "through");
-    let there = node.attach(&volume_at(node, 1)).unwrap();
-    node.await_workers();
+    let [here, there] = node.two_volumes("through");
     let mut writer = Program::start(&here);
     let mut other = Program::start(&there);
     writer.run("os.mkdir('old'); log = open('old/log', 'ab', 0); log.write(b'1')");
@@ -263,8 +260,7 @@ fn a_node_that_wakes_from_a_hang_spares_what_was_written_in_the_renamed_director
     let [here, there] = ["mount-0", "mount-1"].map(|name| cluster.join(name));
     let signal_first_node = |signal| {
         for role in ["fuse", "worker"] {
-            let pid = playground.role(role).next().unwrap().pid;
-            kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal).unwrap();
+            playground.signal(playground.first(role), signal).unwrap();
         }
     };
     fs::create_dir(here.join("d")).unwrap();

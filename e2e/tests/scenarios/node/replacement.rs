@@ -150,9 +150,8 @@ fn who_waits_for_masters_is_answered_by_the_successor_of_the_fuse_host() {
     let content = node.world.put("x/file", 1, 100_000);
     node.mount_well("/ns/x", "x");
     let at = node.attach(&node.volume("1", "/ns/x")).unwrap();
-    let master = node.playground.role("master").next().unwrap().pid;
-    let master = Pid::from_raw(master.cast_signed()).unwrap();
-    kill_process(master, Signal::STOP).unwrap();
+    let master = node.first_master().clone();
+    node.playground.signal(&master, Signal::STOP).unwrap();
     let (tell, told) = mpsc::channel();
     let file = at.join("file");
     let reader = thread::spawn(move || {
@@ -175,7 +174,7 @@ fn who_waits_for_masters_is_answered_by_the_successor_of_the_fuse_host() {
         assert!(volumes.iter().any(|(id, _)| id == "1"), "{volumes:?}");
         thread::sleep(Duration::from_millis(100));
     }
-    kill_process(master, Signal::CONT).unwrap();
+    node.playground.signal(&master, Signal::CONT).unwrap();
     let bytes = reader.join().unwrap().unwrap();
     assert_eq!(bytes, content.bytes(0..content.size()).unwrap());
     eventually("all is well", PATIENCE, || {

@@ -1,26 +1,17 @@
 //! The state of the masters is restored or lost, while workers and a FUSE host keep what they have.
 
 use super::{write_back::RECOVERY, writing::writable_volume, *};
-use crate::releases::{kill, run};
+use crate::releases::run;
 use forebay_proto::v1::{CollectRequest, TopologyRequest};
-use forebay_testkit::{
-    process::Member,
-    s3::{Backend as _, Effect, Fault, Op},
-};
+use forebay_testkit::s3::{Backend as _, Effect, Fault, Op};
 use forebay_types::ScratchContent;
 use std::{collections::BTreeSet, os::unix::fs::MetadataExt as _, process::Command};
 
 const FILES: usize = 20;
 
-/// A node whose only master is replaced.
-pub(super) struct Cluster {
-    pub(super) node: Node,
-    pub(super) successor: Option<Running>,
-}
-
-impl Cluster {
-    /// The bucket has files of one size that hold their own names.
-    pub(super) fn start() -> Cluster {
+impl Node {
+    /// A node whose only master is to be replaced. The bucket has files of one size that hold their own names.
+    pub(super) fn with_animals() -> Node {
         let node = Node::in_cluster(1, 2);
         for name in ["cats", "dogs", "owls"].into_iter().flat_map(files) {
             let content = bytes::Bytes::from(name.clone()).into();
@@ -30,55 +21,41 @@ impl Cluster {
                 .unwrap();
         }
         node.await_workers();
-        Cluster {
-            node,
-            successor: None,
-        }
+        node
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
-        self.node.world.dir.path().join(name)
+        self.world.dir.path().join(name)
     }
 
     pub(super) fn run(&self, words: &str) -> String {
-        run(&self.node.master.addresses().to_string(), words)
+        run(&self.master.addresses().to_string(), words)
     }
 
-    pub(super) fn master(&self) -> &Member {
-        self.node.playground.role("master").next().unwrap()
-    }
-
+    /// A command with the configuration of the first master.
     pub(super) fn with_config(&self, command: &str) -> Forebay {
         let command = Forebay::new(command).unwrap();
-        let command = command.env("FOREBAY_SEAL_KEY", self.path("key").to_str().unwrap());
-        command.arg("--config").arg(&self.master().config)
+        self.playground.configured(command, self.first_master())
     }
 
-    pub(super) fn attach(&self, id: &str) -> PathBuf {
-        self.node.attach(&self.node.volume(id, "/ns/x")).unwrap()
+    pub(super) fn attach_x(&self, id: &str) -> PathBuf {
+        self.attach(&self.volume(id, "/ns/x")).unwrap()
     }
 
-    pub(super) fn kill(&mut self) {
-        if let Some(mut master) = self.successor.take() {
-            master.kill();
-        } else {
-            let pid = self.master().pid;
-            kill(pid);
-        }
+    pub(super) fn kill_master(&self) {
+        self.playground.kill(self.first_master()).unwrap();
     }
 
     /// Kills the master, changes its data directory, and starts it again.
-    pub(super) fn restart(&mut self, change: impl FnOnce(&Cluster, &Path)) {
-        self.kill();
-        change(self, &self.path("pg/master-0"));
-        let mut master = self.with_config("master").spawn().unwrap();
-        assert!(master.line(PATIENCE).unwrap().starts_with("ready "));
-        self.successor = Some(master);
+    pub(super) fn restart_master(&self, change: impl FnOnce(&Path)) {
+        self.kill_master();
+        change(&self.path("pg/master-0"));
+        self.playground.restart(self.first_master()).unwrap();
     }
 
     fn await_registrations(&self) {
         eventually("the workers register", PATIENCE, || {
-            self.node.report().workers.len() == 2
+            self.report().workers.len() == 2
         });
     }
 
@@ -86,26 +63,25 @@ impl Cluster {
         self.run(&format!("backup {}", self.path("backup").display()));
     }
 
-    pub(super) fn restore(&mut self) {
-        self.restart(|cluster, dir| {
+    pub(super) fn restore(&self) {
+        self.restart_master(|dir| {
             fs::remove_dir_all(dir).unwrap();
-            cluster
-                .with_config("restore")
-                .arg(cluster.path("backup"))
+            self.with_config("restore")
+                .arg(self.path("backup"))
                 .output()
                 .unwrap();
         });
-        self.node.await_workers();
+        self.await_workers();
     }
 
     /// How many of the scratch contents of the first worker the masters let it delete, now or later.
     fn doomed(&self) -> usize {
-        let held = names(&self.node.cache(0, "scratch")).into_iter();
+        let held = names(&self.cache(0, "scratch")).into_iter();
         let held: Vec<ScratchContent> = held
             .map(|name| ScratchContent::parse(&name).unwrap())
             .collect();
         assert_eq!(held.len(), 2);
-        let (master, runtime) = (&self.node.master, &self.node.runtime);
+        let (master, runtime) = (&self.master, &self.runtime);
         let topology = runtime.block_on(master.registry().topology(TopologyRequest::default()));
         let request = CollectRequest {
             worker: held[0].worker.0,
@@ -138,13 +114,13 @@ pub(super) fn assert_own_bytes(at: &Path, dir: &str) -> BTreeSet<u64> {
 
 #[test]
 fn no_inode_gets_a_second_meaning_when_a_backup_is_restored_twice() {
-    let mut cluster = Cluster::start();
-    cluster.node.mount_well("/ns/x", "x");
-    let at = cluster.attach("1");
-    cluster.back_up();
+    let node = Node::with_animals();
+    node.mount_well("/ns/x", "x");
+    let at = node.attach_x("1");
+    node.back_up();
     let mut inodes = assert_own_bytes(&at, "cats");
     for dir in ["dogs", "owls"] {
-        cluster.restore();
+        node.restore();
         inodes.extend(assert_own_bytes(&at, dir));
         assert_own_bytes(&at, "cats");
     }
@@ -153,25 +129,25 @@ fn no_inode_gets_a_second_meaning_when_a_backup_is_restored_twice() {
 
 #[test]
 fn files_that_the_backup_knows_stay_cached() {
-    let mut cluster = Cluster::start();
-    cluster.node.mount_well("/ns/x", "x");
-    assert_own_bytes(&cluster.attach("1"), "cats");
-    cluster.node.detach("1");
-    cluster.back_up();
-    let fetched = cluster.node.world.server.stats().get;
-    cluster.restore();
-    assert_own_bytes(&cluster.attach("2"), "cats");
-    assert_eq!(cluster.node.world.server.stats().get, fetched);
+    let node = Node::with_animals();
+    node.mount_well("/ns/x", "x");
+    assert_own_bytes(&node.attach_x("1"), "cats");
+    node.detach("1");
+    node.back_up();
+    let fetched = node.world.server.stats().get;
+    node.restore();
+    assert_own_bytes(&node.attach_x("2"), "cats");
+    assert_eq!(node.world.server.stats().get, fetched);
 }
 
 #[test]
 fn masters_that_start_empty_give_out_no_earlier_inode() {
-    let mut cluster = Cluster::start();
-    cluster.node.mount_well("/ns/x", "x");
-    let at = cluster.attach("1");
+    let node = Node::with_animals();
+    node.mount_well("/ns/x", "x");
+    let at = node.attach_x("1");
     let cats = assert_own_bytes(&at, "cats");
-    cluster.restart(|_, dir| fs::remove_dir_all(dir).unwrap());
-    cluster.node.mount_well("/ns/x", "x");
+    node.restart_master(|dir| fs::remove_dir_all(dir).unwrap());
+    node.mount_well("/ns/x", "x");
     for name in files("dogs") {
         eventually(&name, RECOVERY, || at.join(&name).exists());
         assert!(!cats.contains(&fs::metadata(at.join(name)).unwrap().ino()));
@@ -181,53 +157,52 @@ fn masters_that_start_empty_give_out_no_earlier_inode() {
 /// No era starts, so inodes are given out again.
 #[test]
 fn the_cache_notices_a_data_directory_that_was_put_back() {
-    let mut cluster = Cluster::start();
-    cluster.node.mount_well("/ns/x", "x");
-    let copy = cluster.path("copy");
-    cluster.restart(|_, dir| {
+    let mut node = Node::with_animals();
+    node.mount_well("/ns/x", "x");
+    let copy = node.path("copy");
+    node.restart_master(|dir| {
         let copied = Command::new("cp").arg("-a").args([dir, &copy]).status();
         assert!(copied.unwrap().success());
     });
-    cluster.await_registrations();
-    let cats = assert_own_bytes(&cluster.attach("1"), "cats");
-    cluster.node.detach("1");
-    cluster.restart(|_, dir| {
+    node.await_registrations();
+    let cats = assert_own_bytes(&node.attach_x("1"), "cats");
+    node.detach("1");
+    node.restart_master(|dir| {
         fs::remove_dir_all(dir).unwrap();
         fs::rename(&copy, dir).unwrap();
     });
-    cluster.await_registrations();
-    cluster.node.replace_host(true);
-    assert!(!assert_own_bytes(&cluster.attach("2"), "dogs").is_disjoint(&cats));
+    node.await_registrations();
+    node.replace_host(true);
+    assert!(!assert_own_bytes(&node.attach_x("2"), "dogs").is_disjoint(&cats));
 }
 
 #[test]
 fn a_dirty_file_in_a_lost_directory_reaches_its_store() {
-    let mut cluster = Cluster::start();
-    let at = writable_volume(&cluster.node, "back");
-    cluster.back_up();
-    let refusal = cluster.node.refuse_uploads("cats/new");
+    let node = Node::with_animals();
+    let at = writable_volume(&node, "back");
+    node.back_up();
+    let refusal = node.refuse_uploads("cats/new");
     fs::write(at.join("cats/new"), "written").unwrap();
-    cluster.restore();
+    node.restore();
     assert_own_bytes(&at, "cats");
     refusal.lift();
-    cluster.node.await_object("cats/new", b"written");
-    cluster.node.await_clean();
+    node.await_object("cats/new", b"written");
+    node.await_clean();
     assert_eq!(fs::read(at.join("cats/new")).unwrap(), b"written");
 }
 
 #[test]
 fn a_dirty_file_waits_for_its_lost_mount() {
-    let mut cluster = Cluster::start();
-    cluster.back_up();
-    let at = writable_volume(&cluster.node, "back");
-    let refusal = cluster.node.refuse_uploads("new");
+    let node = Node::with_animals();
+    node.back_up();
+    let at = writable_volume(&node, "back");
+    let refusal = node.refuse_uploads("new");
     fs::write(at.join("new"), "written").unwrap();
-    cluster.restore();
-    let (node, secret) = (&cluster.node, &cluster.node.world.credentials.secret_key);
+    node.restore();
+    let secret = &node.world.credentials.secret_key;
     node.mount("/other/y", "y", secret, "back").unwrap();
     eventually("the file is listed with the remedy", 2 * RECOVERY, || {
-        cluster
-            .run("fs problems /")
+        node.run("fs problems /")
             .contains("for writing at /ns/x again")
     });
     refusal.lift();
@@ -238,35 +213,34 @@ fn a_dirty_file_waits_for_its_lost_mount() {
 
 #[test]
 fn scratch_files_without_a_name_stay_until_they_are_released() {
-    let mut cluster = Cluster::start();
-    cluster.run("fs mount /ns/known scratch:");
-    cluster.back_up();
-    cluster.run("fs mount /ns/lost scratch:");
+    let node = Node::with_animals();
+    node.run("fs mount /ns/known scratch:");
+    node.back_up();
+    node.run("fs mount /ns/lost scratch:");
     for name in ["known", "lost"] {
         let volume = Volume {
             writable: true,
-            ..cluster.node.volume(name, &format!("/ns/{name}"))
+            ..node.volume(name, &format!("/ns/{name}"))
         };
-        fs::write(cluster.node.attach(&volume).unwrap().join("file"), name).unwrap();
-        cluster.node.detach(name);
+        fs::write(node.attach(&volume).unwrap().join("file"), name).unwrap();
+        node.detach(name);
     }
-    cluster.restore();
-    let log = || cluster.successor.as_ref().unwrap().stderr();
-    assert_eq!(cluster.doomed(), 0);
+    node.restore();
+    let log = || node.playground.log(node.first_master()).unwrap();
+    assert_eq!(node.doomed(), 0);
     eventually("the log has the remedy", PATIENCE, || {
         log().contains("forebay release-lost")
     });
     // It would race with the question below.
-    let worker = cluster.node.playground.role("worker").next().unwrap().pid;
-    kill_process(Pid::from_raw(worker.cast_signed()).unwrap(), Signal::KILL).unwrap();
-    cluster.run("release-lost");
-    assert_eq!(cluster.doomed(), 2);
+    node.signal_worker(0, Signal::KILL);
+    node.run("release-lost");
+    assert_eq!(node.doomed(), 2);
 }
 
 #[test]
 fn what_was_written_after_the_backup_shows_at_once() {
-    let mut cluster = Cluster::start();
-    let (node, at) = (&cluster.node, writable_volume(&cluster.node, "through"));
+    let node = Node::with_animals();
+    let at = writable_volume(&node, "through");
     let spec = MountSpec {
         sync: SyncPolicy::Interval(Duration::from_hours(1)),
         ..node.spec(
@@ -280,49 +254,39 @@ fn what_was_written_after_the_backup_shows_at_once() {
     node.runtime.block_on(node.master.mount(&spec)).unwrap();
     assert_eq!(names(&at.join("cats")).len(), FILES);
     assert_own_bytes(&at, "cats");
-    cluster.back_up();
+    node.back_up();
     for name in ["cats/00", "cats/new"] {
         fs::write(at.join(name), "written").unwrap();
     }
-    cluster.restore();
+    node.restore();
     for name in ["00", "new"] {
-        assert_eq!(cluster.run(&format!("fs cat /ns/x/cats/{name}")), "written");
+        assert_eq!(node.run(&format!("fs cat /ns/x/cats/{name}")), "written");
     }
 }
 
 #[test]
 fn a_restored_rename_deletes_nothing_that_has_no_copy() {
     const LARGE: usize = 1_100;
-    let mut cluster = Cluster::start();
+    let node = Node::with_animals();
     for number in 0..LARGE {
-        cluster
-            .node
-            .world
-            .put_bytes(&format!("x/old/{number}"), b"1");
+        node.world.put_bytes(&format!("x/old/{number}"), b"1");
     }
-    let at = writable_volume(&cluster.node, "through");
-    let refusal = cluster
-        .node
+    let at = writable_volume(&node, "through");
+    let refusal = node
         .world
         .server
         .inject(Fault::new(Effect::AccessDenied).on(Op::Delete));
     fs::rename(at.join("old"), at.join("new")).unwrap();
     assert!(refusal.wait_for_hits(1, RECOVERY));
-    cluster.back_up();
+    node.back_up();
     // The store as it is after the rename has ended, and was reversed.
-    cluster.kill();
-    cluster
-        .node
-        .world
-        .store
-        .delete_all(BUCKET, "x/new/")
-        .unwrap();
+    node.kill_master();
+    node.world.store.delete_all(BUCKET, "x/new/").unwrap();
     eventually("no deletion is under way", PATIENCE, || {
-        cluster.node.world.server.is_idle()
+        node.world.server.is_idle()
     });
     refusal.lift();
-    cluster.restore();
-    let node = &cluster.node;
+    node.restore();
     eventually("the rename ends", RECOVERY, || {
         node.runtime.block_on(node.master.report()).unwrap().usage[0]
             .renames
@@ -333,7 +297,7 @@ fn a_restored_rename_deletes_nothing_that_has_no_copy() {
 
 #[test]
 fn a_list_that_the_backup_has_only_in_part_is_lost_and_not_frozen_anew() {
-    let mut cluster = Cluster::start();
+    let node = Node::with_animals();
     let freeze = |node: &Node, path, prefix, name| {
         node.mount_with(
             path,
@@ -344,31 +308,29 @@ fn a_list_that_the_backup_has_only_in_part_is_lost_and_not_frozen_anew() {
         )
         .unwrap();
     };
-    let await_report = |cluster: &Cluster, text| {
-        eventually(text, PATIENCE, || cluster.run("report").contains(text));
+    let await_report = |node: &Node, text| {
+        eventually(text, PATIENCE, || node.run("report").contains(text));
     };
     for key in ["whole/a", "part/late/a"] {
-        cluster.node.world.put_bytes(key, b"x");
+        node.world.put_bytes(key, b"x");
     }
-    freeze(&cluster.node, "/whole", "whole", "v1");
-    await_report(&cluster, "/whole: frozen as v1: 1 files");
-    let held = cluster
-        .node
+    freeze(&node, "/whole", "whole", "v1");
+    await_report(&node, "/whole: frozen as v1: 1 files");
+    let held = node
         .world
         .server
         .inject(Fault::new(Effect::Hold).on(Op::List).below("part/late/"));
-    freeze(&cluster.node, "/part", "part", "v1");
-    cluster.back_up();
+    freeze(&node, "/part", "part", "v1");
+    node.back_up();
     drop(held);
-    cluster.node.world.put_bytes("whole/second", b"x");
-    cluster.restore();
-    freeze(&cluster.node, "/part", "part", "v1");
-    await_report(&cluster, "/part: the masters have lost the list");
-    assert!(!cluster.run("fs ls /whole").contains("second"));
+    node.world.put_bytes("whole/second", b"x");
+    node.restore();
+    freeze(&node, "/part", "part", "v1");
+    await_report(&node, "/part: the masters have lost the list");
+    assert!(!node.run("fs ls /whole").contains("second"));
     let listed =
-        crate::releases::command(&cluster.node.master.addresses().to_string(), "fs ls /part")
-            .output();
+        crate::releases::command(&node.master.addresses().to_string(), "fs ls /part").output();
     assert!(listed.unwrap_err().to_string().contains("lost the list"));
-    freeze(&cluster.node, "/part", "part", "v2");
-    await_report(&cluster, "/part: frozen as v2: 1 files");
+    freeze(&node, "/part", "part", "v2");
+    await_report(&node, "/part: frozen as v2: 1 files");
 }

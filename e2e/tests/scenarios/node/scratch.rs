@@ -7,7 +7,6 @@ use super::{
     *,
 };
 use crate::releases::command;
-use forebay_testkit::process::wait_for_end;
 use std::os::unix::fs::MetadataExt as _;
 
 /// A volume of a new scratch mount for each worker, as on different nodes.
@@ -51,7 +50,7 @@ fn another_node_reads_a_file_from_its_holder_also_across_a_restart() {
     node.signal_worker(0, Signal::KILL);
     reader.run("assert open('a').read() == 'a' * 3_000_000");
     reader.send("assert open('b').read() == 'b' * 3_000_000");
-    let _worker = node.restart_worker(0);
+    node.restart_worker(0);
     assert_eq!(reader.answer().as_deref(), Some("ok"));
 
     // Now the other worker holds it.
@@ -86,7 +85,7 @@ fn files_of_a_lost_tier_keep_their_names_and_fail_until_they_are_overwritten() {
     });
     node.signal_worker(0, Signal::KILL);
     fs::remove_dir_all(node.cache(0, "")).unwrap();
-    let _worker = node.restart_worker(0);
+    node.restart_worker(0);
     let mut program = Program::start(&there);
     program.send("open('file').read()");
     let answer = program.answer().unwrap();
@@ -299,7 +298,7 @@ fn two_nodes_that_write_one_file_lose_neither_version() {
 /// Sends SIGTERM to the first worker, and waits for its end.
 fn stop_worker(node: &Node) {
     node.signal_worker(0, Signal::TERM);
-    wait_for_end(node.worker(0).pid, 2 * PATIENCE).unwrap();
+    node.playground.await_end(node.worker(0)).unwrap();
 }
 
 #[test]
@@ -325,7 +324,7 @@ fn a_worker_that_stops_keeps_its_files_unless_its_tiers_are_ephemeral() {
     assert_eq!(names(&node.cache(0, "scratch")).len(), 20);
     assert!(!node.cache(1, "scratch").exists());
 
-    let command = node.command_of(node.worker(0));
+    let command = node.playground.command(node.worker(0)).unwrap();
     let mut worker = command
         .env("POD_HAS_EPHEMERAL_TIERS", "true")
         .spawn()

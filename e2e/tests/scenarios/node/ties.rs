@@ -1,10 +1,6 @@
 //! What calls do with an open file whose name has been replaced, moved or removed.
 
-use super::{
-    program::Program,
-    writing::{volume_at, writable_volume},
-    *,
-};
+use super::{program::Program, *};
 use crate::model::processes::Processes;
 use forebay_testkit::s3::{Backend as _, Effect, Fault, Op};
 
@@ -16,9 +12,7 @@ struct Pair {
 
 fn start(mode: &str) -> (Node, [PathBuf; 2]) {
     let node = Node::in_cluster(1, 2);
-    let here = writable_volume(&node, mode);
-    let volumes = [here, node.attach(&volume_at(&node, 1)).unwrap()];
-    node.await_workers();
+    let volumes = node.two_volumes(mode);
     (node, volumes)
 }
 

@@ -8,8 +8,7 @@ use super::{
 use crate::write_disk::Disk;
 use forebay_proto::v1::{AwaitRequest, DirtyFiles, DirtyRequest};
 use forebay_testkit::{
-    http::{get, metric},
-    process::{Member, wait_for_end},
+    playground::Member,
     s3::{Backend as _, Effect, Fault, FaultHandle, Op},
 };
 use std::{os::unix::fs::MetadataExt as _, process::Command};
@@ -41,67 +40,47 @@ impl Node {
     pub(super) fn gauge(&self, worker: usize, name: &str) -> u64 {
         let mut answer = None;
         eventually("the worker serves its metrics", PATIENCE, || {
-            answer = get(&self.worker(worker).http, "/metrics");
+            answer = self.worker(worker).metric(name);
             answer.is_some()
         });
-        metric(&answer.unwrap().1, &format!("forebay_worker_{name}")) as u64
+        answer.unwrap()
     }
 
-    /// Waits until a master leads.
-    pub(super) fn leader(&self) -> Member {
-        let mut leader = None;
-        eventually("a master leads", RECOVERY, || {
-            leader = self.playground.role("master").find(|master| {
-                get(&master.http, "/metrics")
-                    .is_some_and(|(_, all)| metric(&all, "forebay_master_raft_is_leader") > 0.0)
-            });
-            leader.is_some()
-        });
-        leader.unwrap().clone()
+    pub(super) fn first_master(&self) -> &Member {
+        self.playground.first("master")
     }
 
     /// How often the first master has got a call.
     pub(super) fn calls(&self, method: &str) -> u64 {
-        let master = self.playground.role("master").next().unwrap();
-        let all = get(&master.http, "/metrics").unwrap().1;
-        metric(
-            &all,
-            &format!(r#"forebay_master_calls_total{{method="{method}"}}"#),
-        ) as u64
+        let name = format!(r#"calls_total{{method="{method}"}}"#);
+        self.first_master().metric(&name).unwrap()
     }
 
     pub(super) fn await_workers(&self) {
-        let count = self.playground.role("worker").count();
-        eventually("the workers know each other", PATIENCE, || {
-            (0..count).all(|n| self.gauge(n, "cluster_workers") == count as u64)
-        });
+        self.playground.await_workers().unwrap();
+    }
+
+    /// Mounts `/ns/x` in a write mode or as `scratch`, and returns its volumes on the nodes of both workers.
+    pub(super) fn two_volumes(&self, mode: &str) -> [PathBuf; 2] {
+        let volumes = if mode == "scratch" {
+            scratch::volumes(self)
+        } else {
+            let first = writable_volume(self, mode);
+            [first, self.attach(&volume_at(self, 1)).unwrap()]
+        };
+        self.await_workers();
+        volumes
     }
 
     pub(super) fn signal_worker(&self, n: usize, signal: Signal) {
-        let pid = self.worker(n).pid;
-        kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal).unwrap();
+        self.playground.signal(self.worker(n), signal).unwrap();
         if signal == Signal::KILL {
-            wait_for_end(pid, PATIENCE).unwrap();
+            self.playground.await_end(self.worker(n)).unwrap();
         }
     }
 
-    pub(super) fn restart_worker(&self, n: usize) -> Running {
-        self.restart(self.worker(n))
-    }
-
-    /// Starts a master or worker of the playground again, and waits until it serves.
-    pub(super) fn restart(&self, member: &Member) -> Running {
-        let mut process = self.command_of(member).spawn().unwrap();
-        process.line(RECOVERY).unwrap();
-        process
-    }
-
-    pub(super) fn command_of(&self, member: &Member) -> Forebay {
-        let key = self.world.dir.path().join("key");
-        let command = Forebay::new(&member.role)
-            .unwrap()
-            .env("FOREBAY_SEAL_KEY", key.to_str().unwrap());
-        command.arg("--config").arg(&member.config)
+    pub(super) fn restart_worker(&self, n: usize) {
+        self.playground.restart(self.worker(n)).unwrap();
     }
 
     /// Kills all processes of the node. The new FUSE host stands for that of another node.
@@ -233,7 +212,7 @@ fn another_worker_stores_the_files_of_a_lost_node() {
         b"3",
         "a single worker writes through"
     );
-    let _worker = node.restart_worker(0);
+    node.restart_worker(0);
     node.await_clean();
     node.flush();
     assert_eq!(names(&at), ["_SUCCESS", "latest", "log"]);
@@ -273,7 +252,7 @@ fn a_restarted_node_stores_its_files_and_leaves_damaged_ones_to_the_holder() {
             _ => {}
         }
     }
-    let _worker = node.restart_worker(0);
+    node.restart_worker(0);
     refusal.lift();
     for name in ["whole", "torn", "lost"] {
         node.await_object(name, name.as_bytes());
@@ -286,14 +265,14 @@ fn what_was_synced_survives_a_lost_node_and_a_power_cut_of_its_holder() {
     let [image, after] = ["image", "after"].map(|name| node.world.dir.path().join(name));
     node.signal_worker(1, Signal::KILL);
     let disk = Disk::new(&image, 5 << 30, node.cache(1, ""));
-    let mut holder = node.restart_worker(1);
+    node.restart_worker(1);
     node.await_workers();
     let refusal = node.refuse_uploads("");
     let mut program = Program::start(&at);
     program.run(
         "file = open('file', 'wb', 0); file.write(b'synced' * 100_000); os.fsync(file.fileno())",
     );
-    holder.kill();
+    node.signal_worker(1, Signal::KILL);
     assert!(
         Command::new("cp")
             .args([&image, &after])
@@ -305,18 +284,18 @@ fn what_was_synced_survives_a_lost_node_and_a_power_cut_of_its_holder() {
     drop(disk);
 
     let _disk = Disk::mount(&after, node.cache(1, ""));
-    let _holder = node.restart_worker(1);
+    node.restart_worker(1);
     refusal.lift();
     node.await_object("file", &b"synced".repeat(100_000));
+    // Before its disk goes.
+    node.signal_worker(1, Signal::KILL);
 }
 
 #[test]
 fn another_node_sees_a_file_when_it_is_closed() {
     for mode in ["through", "back"] {
         let node = Node::in_cluster(1, 2);
-        let here = writable_volume(&node, mode);
-        let there = node.attach(&volume_at(&node, 1)).unwrap();
-        node.await_workers();
+        let [here, there] = node.two_volumes(mode);
         let mut program = Program::start(&here);
         let _refusal = (mode == "back").then(|| node.refuse_uploads(""));
         for text in ["first", "second"] {
@@ -494,7 +473,7 @@ fn unmounting_and_stopping_wait_for_dirty_files_and_say_so() {
     }
     refusal.lift();
     for n in 0..2 {
-        wait_for_end(node.worker(n).pid, PATIENCE).unwrap();
+        node.playground.await_end(node.worker(n)).unwrap();
     }
     assert_eq!(node.object("a/file").unwrap(), b"precious");
     node.await_clean();
@@ -550,7 +529,7 @@ fn an_origin_that_a_power_cut_has_set_back_does_not_remove_a_later_replica() {
         fs::write(pending.join(name), bytes).unwrap();
     }
     refusal.lift();
-    let _worker = node.restart_worker(0);
+    node.restart_worker(0);
     node.await_object("log", b"one, two");
 }
 
@@ -562,10 +541,10 @@ fn a_holder_that_has_missed_a_removal_by_a_restarted_origin_does_not_bring_the_f
     program.run("write('file', b'one')");
     node.signal_worker(1, Signal::KILL);
     node.signal_worker(0, Signal::KILL);
-    let _origin = node.restart_worker(0);
+    node.restart_worker(0);
     program.run("os.remove('file')");
     refusal.lift();
-    let _holder = node.restart_worker(1);
+    node.restart_worker(1);
     node.await_clean();
     assert_eq!(node.object("file"), None);
 }

@@ -4,10 +4,9 @@ use super::Machine;
 use crate::{world::eventually, writing::PATIENCE};
 use forebay_testkit::{
     http::get,
-    process::Playground,
+    playground::Playground,
     s3::{Effect, Fault, Op},
 };
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::{fs, path::Path};
 
@@ -164,8 +163,7 @@ fn the_console_names_workers_and_masters_and_bytes_of_peers_are_hits() {
     assert_eq!(count(&rows(), "role", "leader"), 1);
     assert_eq!(count(&rows(), "state", "ready"), 3);
     let follower = cluster.members.iter().find(|it| it.leader == Some(false));
-    let pid = Pid::from_raw(follower.unwrap().pid.cast_signed()).unwrap();
-    kill_process(pid, Signal::KILL).unwrap();
+    cluster.kill(follower.unwrap()).unwrap();
     eventually("a master is missing", PATIENCE, || {
         count(&rows(), "state", "missing") == 1
     });

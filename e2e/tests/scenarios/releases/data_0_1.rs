@@ -3,7 +3,7 @@
 use super::{
     KEY, PATIENCE,
     archive::{pack, revive, unpack},
-    command, crash, kill, local_master, masters, run, start_playground,
+    command, crash, local_master, run, start_playground,
     tree::{self, SHOWN},
 };
 use crate::world::{BUCKET, World, assert_same, eventually};
@@ -134,16 +134,18 @@ fn record_local() {
 fn record_cluster() {
     let world = with_files();
     let playground = start_playground(&world, "cluster", CLUSTER);
-    fill_first(&masters(&playground));
+    fill_first(&playground.masters());
     let mount = sealed_mount(&world);
-    with_master(&masters(&playground), async |master| {
+    with_master(&playground.masters(), async |master| {
         master.mount(&mount).await.unwrap()
     });
     assert!(playground.stop().unwrap().success());
 
     let playground = start_playground(&world, "cluster", CLUSTER);
-    let masters = masters(&playground);
-    kill(playground.role("master").last().unwrap().pid);
+    let masters = playground.masters();
+    playground
+        .kill(playground.role("master").last().unwrap())
+        .unwrap();
     fill_second(&masters);
     let spec = v1::WarmupSpec {
         path: "/bucket/late".into(),
@@ -244,7 +246,7 @@ fn a_local_directory_opens_after_a_stop_and_after_a_kill() {
 fn masters_that_have_applied_different_parts_of_the_journal_agree() {
     let world = revive("0.1", "cluster");
     let playground = start_playground(&world, "cluster", CLUSTER);
-    let masters = masters(&playground);
+    let masters = playground.masters();
     assert_whole(&world, &masters);
     for id in 1..=3 {
         eventually("each master can lead", PATIENCE, || {
@@ -338,7 +340,7 @@ fn a_migration_that_has_ended_after_the_journal_goes_on_with_the_tables() {
         );
     }
     let playground = start_playground(&world, "cluster", CLUSTER);
-    assert_whole(&world, &masters(&playground));
+    assert_whole(&world, &playground.masters());
 }
 
 #[test]

@@ -3,8 +3,7 @@
 use super::{
     PATIENCE,
     archive::{pack, revive},
-    assert_level, assert_stored, command, crash, kill, local_master, masters, run,
-    start_playground,
+    assert_level, assert_stored, command, crash, local_master, run, start_playground,
     tree::{self, SHOWN},
 };
 use crate::{
@@ -19,6 +18,7 @@ use crate::{
     writing::BACK,
 };
 use forebay_testkit::{
+    playground::Playground,
     process::{Forebay, Local, Running},
     s3::{Backend as _, Effect, Fault, Op},
 };
@@ -225,8 +225,9 @@ fn mount(world: &World, masters: &str) -> Local {
 }
 
 /// Makes the third master lose its disk, and fail in the middle of installing the snapshot that it then gets.
-fn interrupt_snapshot(world: &World, third: &forebay_testkit::process::Member) {
-    kill(third.pid);
+fn interrupt_snapshot(world: &World, playground: &Playground) {
+    let third = playground.role("master").last().unwrap();
+    playground.kill(third).unwrap();
     let dir = world.dir.path().join("cluster/master-2");
     fs::remove_dir_all(&dir).unwrap();
     let obstacle = dir.join("meta/current~");
@@ -237,15 +238,7 @@ fn interrupt_snapshot(world: &World, third: &forebay_testkit::process::Member) {
         r#"{"format":1,"role":"master","cluster":null}"#,
     )
     .unwrap();
-    let keys = &world.credentials;
-    let master = Forebay::new("master")
-        .unwrap()
-        .arg("--config")
-        .arg(&third.config);
-    let master = master
-        .env("AWS_ACCESS_KEY_ID", &keys.access_key)
-        .env("AWS_SECRET_ACCESS_KEY", &keys.secret_key);
-    let mut master = master.spawn().unwrap();
+    let mut master = playground.command(third).unwrap().spawn().unwrap();
     master.wait(PATIENCE).unwrap();
     assert!(
         master.stderr().contains("cannot install a snapshot"),
@@ -266,7 +259,7 @@ fn record_cluster() {
     let playground = start_playground(&world, "cluster", CLUSTER);
     let down = world.server.inject(Fault::new(Effect::Hold).on(Op::Put));
     let write = "write('orphan', b'o'); os.setxattr('orphan', 'user.colour', b'red'); os.fsync(os.open('orphan', 0))";
-    let host = mount(&world, &masters(&playground));
+    let host = mount(&world, &playground.masters());
     Program::start(&world.at("bucket")).run(write);
     crash(playground);
     drop(host);
@@ -277,7 +270,7 @@ fn record_cluster() {
         files_below(&at("worker-0/cache/pending")) == 0
     });
 
-    let masters = masters(&playground);
+    let masters = playground.masters();
     run(&masters, "fs mount /scratch scratch:");
     run(&masters, "fs mkdir /scratch/dir");
     tree::record(&world, &masters);
@@ -286,7 +279,7 @@ fn record_cluster() {
         .output()
         .unwrap();
     run(&masters, "quorum transfer 1");
-    interrupt_snapshot(&world, playground.role("master").last().unwrap());
+    interrupt_snapshot(&world, &playground);
     let _down = world.server.inject(Fault::new(Effect::Hold).on(Op::Put));
     let _host = mount(&world, &masters);
     Program::start(&world.at("bucket"))
@@ -307,7 +300,7 @@ fn a_replica_is_persisted_and_an_interrupted_snapshot_is_installed() {
         "cluster",
         &format!("{CLUSTER} --takeover-seconds 1"),
     );
-    let masters = masters(&playground);
+    let masters = playground.masters();
     let third = playground.role("master").last().unwrap();
     assert!(
         fs::read_to_string(&third.log)

@@ -7,7 +7,7 @@ use super::{
     archive::{pack_as, revive},
     assert_level, assert_stored,
     bucket::{self, OBJECTS},
-    command, crash, local_master, masters, run,
+    command, crash, local_master, run,
     tree::{self, SHOWN},
 };
 use crate::{
@@ -15,7 +15,8 @@ use crate::{
     world::{BUCKET, World, assert_same, eventually},
 };
 use forebay_testkit::{
-    process::{Local, Playground},
+    playground::Playground,
+    process::Local,
     s3::{Effect, Fault, FaultHandle, Op, synthetic},
 };
 use forebay_types::Level;
@@ -228,7 +229,7 @@ pub(super) fn record_cluster(release: Release) {
     let world = world_with_objects();
     let stall = Stall::new(&world);
     let playground = start_cluster(&world, "cluster", &CLUSTER);
-    let masters = masters(&playground);
+    let masters = playground.masters();
     let root = playground.mount_points()[0];
     read_once(&world, &masters, root);
     // A leader saves the usage before it hands over.
@@ -372,7 +373,7 @@ pub(super) fn a_crashed_cluster_keeps_its_data_and_finishes_its_move(release: Re
     let playground = start_cluster(&recorded.world, "cluster", &CLUSTER);
     let root = playground.mount_points()[0];
     assert_locked(root);
-    recorded.assert_metadata(&masters(&playground), Level::FLOOR);
+    recorded.assert_metadata(&playground.masters(), Level::FLOOR);
     assert_moved(&recorded.world, root);
     recorded.assert_contents(root);
     assert!(playground.stop().unwrap().success());
@@ -387,7 +388,7 @@ pub(super) fn a_restored_backup_keeps_its_metadata_and_finishes_its_move(release
     program.run(OPEN_LOCKED);
     program.run("flock(fd, LOCK_EX | LOCK_NB)");
     program.end();
-    let masters = masters(&playground);
+    let masters = playground.masters();
     let root = playground.mount_points()[0];
     recorded.assert_metadata(&masters, Level::FLOOR);
     // A restored move copies, but deletes only after a release.

@@ -15,9 +15,9 @@ mod refused;
 mod tree;
 
 use crate::world::{BUCKET, World, eventually};
-use forebay_testkit::process::{Forebay, Playground, wait_for_end};
+use forebay_testkit::{playground::Playground, process::Forebay};
 use forebay_types::Level;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use std::{env, path::PathBuf, time::Duration};
 
 const PATIENCE: Duration = Duration::from_secs(40);
@@ -29,12 +29,6 @@ const KEY: &str = "seal-key";
 pub(crate) fn program(release: &str) -> PathBuf {
     let releases = env::var_os("RELEASES").expect("run this test with: make upgrades");
     PathBuf::from(releases).join(release).join("bin/forebay")
-}
-
-/// The addresses of all masters.
-fn masters(playground: &Playground) -> String {
-    let addresses = playground.role("master").filter_map(|m| m.address.clone());
-    addresses.collect::<Vec<_>>().join(",")
 }
 
 /// `forebay WORDS` for the cluster of `masters`.
@@ -64,24 +58,15 @@ fn assert_stored(world: &World, key: &str, expected: &[u8]) {
     });
 }
 
-pub(crate) fn kill(pid: u32) {
-    // It may have ended already.
-    let _ = kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), Signal::KILL);
-    wait_for_end(pid, PATIENCE).unwrap();
-}
-
 /// Ends all processes at one moment, so that none reacts to the end of another.
 fn crash(playground: Playground) {
     for member in &playground.members {
-        let _ = kill_process(
-            Pid::from_raw(member.pid.cast_signed()).unwrap(),
-            Signal::STOP,
-        );
+        // It may have ended already.
+        let _ = playground.signal(member, Signal::STOP);
     }
-    playground
-        .members
-        .iter()
-        .for_each(|member| kill(member.pid));
+    for member in &playground.members {
+        playground.kill(member).unwrap();
+    }
     drop(playground);
 }
 

@@ -104,5 +104,5 @@ pub(super) fn assert_backup_as_recorded(world: &World, options: &str) {
         "restored",
         &format!("--masters 1 --workers 0 --mounts 0{options}"),
     );
-    assert_as_recorded(world, &super::masters(&playground));
+    assert_as_recorded(world, &playground.masters());
 }

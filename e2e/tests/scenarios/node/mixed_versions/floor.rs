@@ -42,16 +42,14 @@ fn new_processes_refuse_an_older_cluster_and_leave_it_as_it_is() {
 
     let master = cluster.members("master").remove(2);
     cluster.stop(&master);
-    let new = cluster
-        .daemon(&master, &forebay().unwrap())
-        .spawn()
-        .unwrap();
+    let playground = &cluster.node.playground;
+    let new = playground.command(&master).unwrap();
+    playground.spawn(&master, new).unwrap();
     eventually("the new master says why", RECOVERY, || {
-        new.stderr().contains(TOO_OLD)
+        playground.log(&master).unwrap().contains(TOO_OLD)
     });
-    cluster.replaced.insert(master.config.clone(), new);
     cluster.assert_works();
-    cluster.signal(&master, Signal::KILL);
+    cluster.node.playground.kill(&master).unwrap();
     cluster.launch(&master, &older());
     cluster.roll("master", &older());
     cluster.finish();

@@ -41,7 +41,6 @@ fn changes_reach_holder_and_store_in_each_mixture_of_versions() {
         let [host, origin, holder] = [0, 1, 2].map(|bit| &programs[(mixture >> bit) & 1]);
         let mut cluster = Cluster {
             node: Node::of(&programs[0], 1, 2, &[]),
-            replaced: BTreeMap::new(),
             loads: Vec::new(),
         };
         for (worker, program) in cluster.members("worker").iter().zip([origin, holder]) {
