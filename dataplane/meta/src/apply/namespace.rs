@@ -90,7 +90,12 @@ pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
                 access: InodeAccess::of_client(*access),
                 ..InodeRow::file(place(dir, name), *mtime_ns, owner.mount, content)
             };
-            let row = row.with_extension(|extension| extension.details = details.clone());
+            let mut details = details.clone();
+            if replaces.is_none() && content.size == 0 && txn.state.level >= Level::OUTBOX {
+                // Nodes that create one name at the same time mean one file, which one of them may have locked by now.
+                details.serial = serial_with(txn, (dir, name), content)?.or(details.serial);
+            }
+            let row = row.with_extension(|extension| extension.details = details);
             if owner.is_scratch() {
                 scratch::admit(txn, (dir, name), &row, replaces.as_ref())?;
             }
@@ -108,6 +113,17 @@ pub(crate) fn apply(txn: &mut Txn, op: &Op) -> Result<Reply, Fault> {
             Ok(published)
         }
     }
+}
+
+/// The serial number that a client has given to the file with this name and content.
+fn serial_with(txn: &Txn, (dir, name): (Ino, &Name), content: &Fingerprint) -> Result<Option<Ino>> {
+    let Some(edge) = txn.edge(dir, name)? else {
+        return Ok(None);
+    };
+    let row = txn.known_inode(edge.ino)?;
+    let has_content = row.as_file().is_some_and(|file| file.matches(content));
+    let extension = row.extension.as_ref().filter(|_| has_content);
+    Ok(extension.and_then(|it| it.details.serial))
 }
 
 /// An operation that the under store has made. A comparison may have found some of its result first. `moved`: for a rename.

@@ -212,12 +212,12 @@ impl Turn<'_> {
         Ok(ino)
     }
 
-    /// The file that has the name in `record`, if it is one that `may_go`.
+    /// The file that has the name in `record` and its content, if it is one that `may_go`.
     async fn replaceable(
         &self,
         record: &DraftRecord,
         may_go: impl Fn(&Attr) -> bool,
-    ) -> Result<Option<FileRef>> {
+    ) -> Result<Option<(Attr, Fingerprint)>> {
         let Some((dir, name)) = &record.place else {
             return Ok(None);
         };
@@ -226,7 +226,8 @@ impl Turn<'_> {
         match namespace.lookup(*dir, name).await?.value.filter(may_go) {
             Some(found) => {
                 let file = namespace.file_ref(found.ino, true).await.ok();
-                Ok(file.filter(|it| it.id.ino == found.ino))
+                let file = file.filter(|it| it.id.ino == found.ino);
+                Ok(file.map(|it| (found, it.fingerprint)))
             }
             None => Ok(None),
         }
@@ -252,11 +253,12 @@ impl Turn<'_> {
         let may_replace_empty =
             replaces.as_ref().is_none_or(|it| it.size == 0) && !self.is_claimed();
         let serial = record.attr.serial;
+        let is_new = record.attr.ino == Ino(0);
         let may_go = |found: &Attr| {
             let is_empty =
                 found.kind == FileKind::File && found.size == 0 && found.special.is_none();
             let is_own = found.serial == serial && own_ns.contains(&found.mtime_ns);
-            is_own || is_empty && may_replace_empty
+            is_own || is_empty && may_replace_empty && (is_new || found.may_continue(serial))
         };
         let own = without_key(record);
         let mut published = self.publish(&own, content.clone(), replaces, 0).await;
@@ -266,14 +268,15 @@ impl Turn<'_> {
             if !is_conflict(&published) {
                 break;
             }
-            let Some(found) = self.replaceable(record, may_go).await? else {
+            let Some((found, version)) = self.replaceable(record, may_go).await? else {
                 break;
             };
             let mut own = own.clone();
-            own.attr.ino = found.id.ino;
-            published = self
-                .publish(&own, content.clone(), Some(found.fingerprint), 0)
-                .await;
+            own.attr.ino = found.ino;
+            if is_new {
+                own.attr.serial = found.serial;
+            }
+            published = self.publish(&own, content.clone(), Some(version), 0).await;
         }
         let conflict = match published {
             Err(error) if error.code == Code::AlreadyExists => error,

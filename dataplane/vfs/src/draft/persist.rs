@@ -8,7 +8,7 @@ use super::{
     file::Draft,
     guard::{Changing, Turn},
     handing::Offer,
-    progress::{Custody, Event, Revision},
+    progress::{Custody, Event, Revision, Tie},
     streaming::Streaming,
 };
 use bytes::Bytes;
@@ -65,7 +65,7 @@ impl Steps for Version<'_> {
     }
 }
 
-impl Draft {
+impl Turn<'_> {
     /// Gives the name in `record` an uploaded content. Returns the new inode.
     pub(super) async fn publish(
         &self,
@@ -109,7 +109,14 @@ impl Draft {
         if before.is_some() {
             self.keep_directory_time(dir, published.is_ok()).await;
         }
-        Ok(published?.map_or(Ino(0), |attr| attr.ino))
+        let Some(published) = published? else {
+            return Ok(Ino(0));
+        };
+        if self.ino() == Ino(0) && record.details().serial.is_some() {
+            // It may have become the empty file that another node has created meanwhile.
+            self.edit().record.attr.serial = published.serial;
+        }
+        Ok(published.ino)
     }
 
     /// Failures are ignored: the directory then shows when it got the file.
@@ -310,6 +317,7 @@ impl Turn<'_> {
         }
         self.context.before_replacing(record.attr.ino).await?;
         let place = record.place.clone();
+        self.give_way(record).await?;
         let ino = match self.offer(&file, revision).await? {
             Offer::Overtaken => return self.check(),
             Offer::Held(hold) => self.publish_held(record, (file, revision), hold).await?,
@@ -331,6 +339,28 @@ impl Turn<'_> {
         // A later copy continues this version.
         self.report_record().await;
         self.check()
+    }
+
+    /// Gives `record` another name if its file is gone and another one has the name. The condition of an upload cannot tell
+    /// two files with the same bytes apart.
+    async fn give_way(&self, record: &mut DraftRecord) -> Result<()> {
+        let is_removed = record.attr.ino != Ino(0) && record.attr.links == 0;
+        let is_gone = is_removed || self.state.lock().progress.tie == Tie::Superseded;
+        let Some((dir, name)) = record
+            .place
+            .as_ref()
+            .filter(|_| is_gone && !record.conflict)
+        else {
+            return Ok(());
+        };
+        let found = self.context.vfs.lookup(*dir, name).await?.value;
+        if found.is_some_and(|it| !it.may_continue(record.attr.serial))
+            && let Some(beside) = record.beside(self.is_in_table().await)
+        {
+            self.edit().set_base(None);
+            self.set_conflict(record, beside);
+        }
+        Ok(())
     }
 
     /// Uploads a revision, and then publishes it.

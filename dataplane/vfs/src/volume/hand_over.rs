@@ -92,6 +92,9 @@ impl Volume {
             file.state().writers.clear();
         }
         self.namespace().catch_up().await?;
+        // A new file takes the number of an empty one that it replaces.
+        let draft = self.drafts.get(file.state().last.0);
+        let serial = draft.map_or(serial, |it| it.serial());
         let present = self.as_others_see(known, serial, has_created).await?;
         self.rename_locks(file, present.clone());
         file.state().share(Instant::now());

@@ -83,6 +83,53 @@ fn nodes_that_create_and_empty_a_lock_file_and_append_under_it_lose_nothing() {
 }
 
 #[test]
+fn nodes_that_save_a_new_lock_file_at_the_same_time_lock_the_same_file() {
+    // As a shell does for `exec 9>file`.
+    const SAVE: &str = "os.close(os.dup(fd))";
+    const LOCK: &str = "flock(fd, LOCK_EX | LOCK_NB)";
+    let orders = [
+        [(0, SAVE), (0, LOCK), (1, SAVE)],
+        [(0, SAVE), (1, SAVE), (0, LOCK)],
+        [(1, SAVE), (0, SAVE), (0, LOCK)],
+        [(0, LOCK), (1, SAVE), (0, SAVE)],
+    ];
+    in_each_mode(|_, mut programs| {
+        for (n, order) in orders.iter().enumerate() {
+            for program in &mut programs {
+                program.run(&OPEN.replace("file", &n.to_string()));
+            }
+            for (node, line) in order {
+                programs[*node].run(line);
+            }
+            assert_eq!(answer(&mut programs[1], LOCK), "EAGAIN", "{order:?}");
+            programs[0].run("os.close(fd)");
+            programs[1].run("flock(fd, LOCK_EX); assert os.fstat(fd).st_nlink == 1; os.close(fd)");
+        }
+        programs[0].run("assert sorted(os.listdir()) == list('0123'), os.listdir()");
+        programs.into_iter().for_each(Program::end);
+    });
+}
+
+#[test]
+fn a_removed_lock_file_does_not_replace_a_new_one_with_the_same_bytes() {
+    in_each_mode(|node, [mut one, mut other]| {
+        for bytes in ["", "1"] {
+            let name = format!("from fcntl import *; name = 'file{bytes}'");
+            one.run(&format!("{name}; write(name, b'{bytes}')"));
+            node.await_clean();
+            other.run(&format!("{name}; fd = os.open(name, os.O_RDWR)"));
+            one.run(&format!("os.unlink(name); write(name, b'{bytes}')"));
+            node.await_clean();
+            other.run("flock(fd, LOCK_EX); os.write(fd, b'late')");
+            assert_eq!(answer(&mut other, "os.close(fd)"), "ESTALE", "{bytes:?}");
+            one.run(&format!("assert open(name).read() == '{bytes}'"));
+        }
+        one.end();
+        other.end();
+    });
+}
+
+#[test]
 fn a_lock_file_guards_another_file_that_is_open_for_writing() {
     const COUNT: &str = "flock(fd, LOCK_EX); os.pwrite(data, b'%d' % (int(os.pread(data, 9, 0)) + 1), 0); flock(fd, LOCK_UN)";
     in_each_mode(|_, mut programs| {
