@@ -74,7 +74,12 @@ def test_files_are_deleted_one_by_one_if_the_fuse_host_refuses(fs, folder, root)
 
 def test_a_file_may_vanish_after_the_listing(fs, folder, root):
     make_files(root / folder / "tree")
-    with mock.patch("os.setxattr"), mock.patch("os.listdir", return_value=["gone", *"0123456789"]):
+
+    def refuse_after_a_removal(*_):
+        os.unlink(root / folder / "tree/3")
+        raise OSError(errno.EOPNOTSUPP, "")
+
+    with mock.patch("os.setxattr", refuse_after_a_removal):
         fs.rm(f"{folder}/tree", recursive=True)
     assert fs.ls(folder) == []
 

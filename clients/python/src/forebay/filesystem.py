@@ -5,6 +5,7 @@ import glob
 import io
 import os
 import shutil
+import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack
 from datetime import UTC, datetime
@@ -19,6 +20,7 @@ from .claims import Claims, StrPath
 from .draft import CompressedDraft, Draft, TextDraft
 from .mounted_draft import DRAFT_PREFIX
 from .move import Move, removable
+from .parallel import Pair, each_pair, planned
 
 Paths = StrPath | list[str]
 
@@ -210,6 +212,53 @@ class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         except FileExistsError:
             claim.touch(inside)
 
+    # Several files
+
+    def get(
+        self,
+        rpath: Paths,
+        lpath: Paths,
+        recursive: bool = False,
+        callback: Any = fsspec.callbacks.DEFAULT_CALLBACK,
+        maxdepth: int | None = None,
+        **options: Any,
+    ) -> None:
+        get = fsspec.AbstractFileSystem.get
+        pairs = planned(get, self, rpath, lpath, recursive, maxdepth=maxdepth)
+        _transfer(self.get_file, pairs, callback, options)
+
+    def put(
+        self,
+        lpath: Paths,
+        rpath: Paths,
+        recursive: bool = False,
+        callback: Any = fsspec.callbacks.DEFAULT_CALLBACK,
+        maxdepth: int | None = None,
+        **options: Any,
+    ) -> None:
+        put = fsspec.AbstractFileSystem.put
+        pairs = planned(put, self, lpath, rpath, recursive, maxdepth=maxdepth)
+        _transfer(self.put_file, pairs, callback, options)
+
+    def copy(
+        self,
+        path1: Paths,
+        path2: Paths,
+        recursive: bool = False,
+        maxdepth: int | None = None,
+        on_error: str | None = None,
+        **_: Any,
+    ) -> None:
+        def copy_file(source: str, target: str) -> None:
+            try:
+                self.cp_file(source, target)
+            except FileNotFoundError:
+                if on_error == "raise" or (on_error is None and not recursive):
+                    raise
+
+        copy = fsspec.AbstractFileSystem.copy
+        each_pair(copy_file, planned(copy, self, path1, path2, recursive, maxdepth))
+
     # Changes of names
 
     def mkdir(self, path: StrPath, create_parents: bool = True, **_: Any) -> None:
@@ -277,6 +326,21 @@ class ForebayFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
 
 # fsspec's own "create" looks first and then writes, so two writers could both succeed.
 _WRITE_MODES = {"overwrite": "wb", "create": "xb"}
+
+
+def _transfer(
+    one_file: Callable[..., None], pairs: list[Pair], callback: Any, options: dict[str, Any]
+) -> None:
+    counting = threading.Lock()
+
+    def transfer(source: str, target: str) -> None:
+        with callback.branched(source, target) as child:
+            one_file(source, target, callback=child, **options)
+        with counting:
+            callback.relative_update()
+
+    callback.set_size(len(pairs))
+    each_pair(transfer, pairs)
 
 
 def _listed(names: Iterable[str]) -> list[str]:

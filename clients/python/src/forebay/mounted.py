@@ -2,6 +2,7 @@
 
 import errno
 import io
+import itertools
 import os
 import shutil
 import stat
@@ -11,10 +12,9 @@ from contextlib import suppress
 from .claim import Claim, Info
 from .files import open_file, read_range
 from .mounted_draft import open_draft
+from .parallel import each
 
 _TYPES = {stat.S_IFREG: "file", stat.S_IFDIR: "directory"}
-# Up to this many files of a directory are not worth a second listing.
-_FEW_FILES = 4
 # Names of 255 bytes, each with its NUL, then fill the 64 KiB of an extended attribute.
 _UNLINK_NAMES = 256
 
@@ -115,33 +115,41 @@ class MountedClaim(Claim):
         if not stat.S_ISDIR(self._existing(path, os.lstat, follow=False).st_mode):
             self.unlink(path)
             return
-        # Other programs may be deleting the same tree.
-        with suppress(FileNotFoundError):
-            if depth != 0:
-                for child in self._unlink_files(path):
-                    with suppress(FileNotFoundError):
-                        self.remove(f"{path}/{child}", None if depth is None else depth - 1)
-            self.rmdir(path)
+        levels = [[path]]
+        while levels[-1] and (depth is None or len(levels) <= depth):
+            levels.append([it for below in each(self._unlink_files, levels[-1]) for it in below])
+        for level in reversed(levels):
+            each(self._rmdir_unless_gone, level)
 
     def catch_up(self) -> None:
         os.getxattr(self._directory, "user.forebay.current")
 
     def _unlink_files(self, path: str) -> list[str]:
-        """Asks the FUSE host to delete a directory's files in batches. Returns what is left."""
+        """Deletes the files of a directory, and returns the paths of its directories."""
         if self._writable:
             self.catch_up()
         local = self._resolve(path)
-        entries = list(os.scandir(local))
-        files = [entry.name for entry in entries if not entry.is_dir(follow_symlinks=False)]
-        if len(files) <= _FEW_FILES:
-            return [entry.name for entry in entries]
-        # After a failure, `unlink` reports the file and the reason.
-        with suppress(OSError):
-            for start in range(0, len(files), _UNLINK_NAMES):
-                names = "".join(f"{name}\0" for name in files[start : start + _UNLINK_NAMES])
+        # Other programs may be deleting the same tree.
+        try:
+            entries = {it.name: it.is_dir(follow_symlinks=False) for it in os.scandir(local)}
+        except FileNotFoundError:
+            return []
+        files = [name for name, is_directory in entries.items() if not is_directory]
+        for batch in itertools.batched(files, _UNLINK_NAMES):
+            try:
                 # The flag keeps other file systems from storing the attribute.
-                os.setxattr(local, "user.forebay.unlink", os.fsencode(names), os.XATTR_REPLACE)
-        return self.children(path)
+                names = os.fsencode("".join(f"{name}\0" for name in batch))
+                os.setxattr(local, "user.forebay.unlink", names, os.XATTR_REPLACE)
+            except OSError:
+                # This reports the file and the reason.
+                for name in batch:
+                    with suppress(FileNotFoundError):
+                        self.unlink(f"{path}/{name}")
+        return [f"{path}/{name}" for name, is_directory in entries.items() if is_directory]
+
+    def _rmdir_unless_gone(self, path: str) -> None:
+        with suppress(FileNotFoundError):
+            self.rmdir(path)
 
     def _existing[T](self, path: str, call: Callable[[str], T], *, follow: bool = True) -> T:
         """Calls a function with a local path that another node may have just created."""

@@ -6,11 +6,12 @@ import os
 import uuid
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from types import SimpleNamespace
 from typing import Any
 
 # fsspec has no type information.
 import fsspec  # type: ignore[import-not-found, import-untyped, unused-ignore]
+
+from .parallel import each, each_pair, planned
 
 
 class Move:
@@ -38,9 +39,9 @@ class Move:
                     self._add(name, new + name.removeprefix(old))
         else:
             self._roots = removable(map(self._name, fs.expand_path(source, maxdepth=maxdepth)))
-            # A dry run, so that `mv` chooses the same names as `cp`.
-            dry = SimpleNamespace(expand_path=fs.expand_path, isdir=fs.isdir, cp_file=self._add)
-            fsspec.AbstractFileSystem.copy(dry, source, target, recursive, maxdepth)
+            copy = fsspec.AbstractFileSystem.copy
+            for old, new in planned(copy, fs, source, target, recursive, maxdepth):
+                self._add(old, new)
             if not self._pairs and not any(map(glob.has_magic, self._named)):
                 code = errno.ENOTEMPTY if fs.ls(source) else errno.EISDIR
                 raise OSError(code, "nothing to move: check `recursive` and `maxdepth`", source)
@@ -50,8 +51,7 @@ class Move:
 
     def run(self, is_link: Callable[[str], bool]) -> None:
         self._require_apart()
-        for old, new in self._pairs:
-            self._fs.cp_file(old, new)
+        each_pair(self._fs.cp_file, list(self._pairs))
         for name in self._files:
             if self._fs.info(name) != self._sources[name]:
                 raise OSError(errno.ESTALE, "the file has changed while it was moved", name)
@@ -59,9 +59,8 @@ class Move:
         directories = parents | (self._sources.keys() - self._files)
         links = set(filter(is_link, directories))
         # A link is deleted in place of the files that were copied through it.
-        for name in sorted(self._files | (links & parents)):
-            if links.isdisjoint(_parents(name)):
-                self._fs.rm_file(name)
+        names = sorted(self._files | (links & parents))
+        each(self._fs.rm_file, (name for name in names if links.isdisjoint(_parents(name))))
         for name in sorted(directories - links, reverse=True):
             if links.isdisjoint(_parents(name)):
                 self._remove_directory(name)
