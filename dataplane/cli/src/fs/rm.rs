@@ -64,22 +64,20 @@ async fn empty(editor: &Editor, directory: &Entry, at_once: usize) -> Result<(),
             name,
             found: Some(attr),
         });
-        let (directories, files): (Vec<_>, Vec<_>) = batch.partition(Entry::is_directory);
-        for mut entries in [files, directories] {
-            // The master must see that an entry is the last one, or the directory of a bucket would vanish with it.
-            let last = entries.pop();
-            for entries in [entries, Vec::from_iter(last)] {
-                let width = entries.len().clamp(1, at_once);
-                stream::iter(entries)
-                    .map(Ok)
-                    .try_for_each_concurrent(width, async |entry| {
-                        if entry.is_directory() {
-                            Box::pin(empty(editor, &entry, at_once / width)).await?;
-                        }
-                        remove(editor, entry).await
-                    })
-                    .await?;
-            }
+        let mut batch: Vec<_> = batch.collect();
+        let directories = || batch.iter().filter(|it| it.is_directory());
+        let width = directories().count().clamp(1, at_once);
+        stream::iter(directories())
+            .map(Ok)
+            .try_for_each_concurrent(width, |it| Box::pin(empty(editor, it, at_once / width)))
+            .await?;
+        // The master must see that an entry is the last one, or the directory of a bucket would vanish with it.
+        let last = batch.pop();
+        for entries in [batch, Vec::from_iter(last)] {
+            stream::iter(entries)
+                .map(Ok)
+                .try_for_each_concurrent(at_once, |entry| remove(editor, entry))
+                .await?;
         }
     }
     Ok(())
