@@ -58,12 +58,9 @@ pub(crate) async fn run(dialer: &Dialer, args: FsArgs) -> Result<(), Failure> {
         FsCommand::Mkdir(a) => mkdir::run(&editing(&a.path).await?, a).await,
         FsCommand::Cp(a) => cp::run(&cp::Ends::find(at, a, false).await?, a, false, json).await,
         FsCommand::Mv(a) => {
-            mv::run(
-                &cp::Ends::find(at, a, master.is_none() && mv::is_link(&a.source)).await?,
-                a,
-                json,
-            )
-            .await
+            let is_in_mount = master.is_none();
+            let ends = cp::Ends::find(at, a, is_in_mount && mv::is_link(&a.source)).await?;
+            mv::run(&ends, a, is_in_mount, json).await
         }
         FsCommand::Move(a) => moves::run(&at(&a.path)?, a.dry_run, json).await,
         FsCommand::Load(a) => load::run(&at(&a.path)?, a, List::of(a, at)?, json).await,

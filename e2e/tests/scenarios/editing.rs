@@ -5,8 +5,13 @@ use crate::{
     world::World,
     writing::{BACK, THROUGH, noise},
 };
-use forebay_testkit::s3::{Effect, Fault, Op};
-use std::fs;
+use forebay_testkit::{
+    process::Forebay,
+    s3::{Effect, Fault, Op},
+};
+use std::{fs, time::Duration};
+
+const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The one line of a command that fails.
 pub(crate) fn refusal(world: &World, args: &[&str]) -> String {
@@ -44,6 +49,39 @@ fn commands_change_the_tree_and_the_store() {
         run(&["rm", "/moved/c"]);
         run(&["rm", "/weights"]);
         assert_eq!(store.keys(), ["moved/"]);
+    }
+}
+
+#[test]
+fn rm_empties_all_directories_at_once() {
+    let [store, _] = Store::both(THROUGH);
+    let keys = ["tree/first/file", "tree/last/file"];
+    for key in keys {
+        store.put(key, b"x");
+    }
+    let _local = store.mount();
+    let world = &store.world;
+    let hold = |key| Fault::new(Effect::Hold).on(Op::Delete).below(key);
+    let held = keys.map(|key| world.server.inject(hold(key)));
+    let mut rm = world.fs_at_master(&["rm", "-r", "/tree"]).spawn().unwrap();
+    assert!(held.iter().all(|it| it.wait_for_hits(1, PATIENCE)));
+    drop(held);
+    assert!(rm.wait(PATIENCE).unwrap().success(), "{}", rm.stderr());
+    assert_eq!(store.keys(), [""; 0]);
+}
+
+#[test]
+fn the_mount_shows_a_rename_when_mv_has_ended() {
+    let [store, _] = Store::both(THROUGH);
+    store.put("0/file", b"x");
+    let _local = store.mount();
+    for n in 0..10 {
+        let [old, new] = [n, n + 1].map(|n| store.world.at(&n.to_string()));
+        assert!(old.exists() && !new.exists());
+        let mv = Forebay::new("fs").unwrap().arg("mv").args([&old, &new]);
+        mv.output().unwrap();
+        assert!(!old.exists());
+        assert_eq!(fs::read(new.join("file")).unwrap(), b"x");
     }
 }
 

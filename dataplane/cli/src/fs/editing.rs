@@ -40,30 +40,37 @@ impl Editing {
         })
     }
 
-    /// Makes a change, and waits until the mount shows it at `local`, so that the next command of a script sees it.
     pub(super) async fn change(
         &self,
         local: &Path,
         change: impl Future<Output = Result<(), Failure>>,
     ) -> Result<(), Failure> {
-        if !self.is_in_mount {
-            return change.await;
-        }
-        let local: PathBuf = local.components().collect();
-        let look = || {
-            let found = local.symlink_metadata().ok()?;
-            Some((found.ino(), found.len(), found.modified().ok()))
-        };
-        let before = look();
-        change.await?;
-        let changed = Instant::now();
-        // A removed directory changes before it is gone.
-        let is_directory = local.is_dir();
-        let is_outdated =
-            |now: Option<_>| now == before || is_directory && before.is_some() && now.is_some();
-        while is_outdated(look()) && changed.elapsed() < MOUNT_DELAY {
-            sleep(POLL_INTERVAL).await;
-        }
-        Ok(())
+        until_shown(self.is_in_mount.then_some(local), change).await
     }
+}
+
+/// Makes a change, and waits until a mount shows it at `local`, so that the next command of a script sees it.
+pub(super) async fn until_shown(
+    local: Option<&Path>,
+    change: impl Future<Output = Result<(), Failure>>,
+) -> Result<(), Failure> {
+    let Some(local) = local else {
+        return change.await;
+    };
+    let local: PathBuf = local.components().collect();
+    let look = || {
+        let found = local.symlink_metadata().ok()?;
+        Some((found.ino(), found.len(), found.modified().ok()))
+    };
+    let before = look();
+    change.await?;
+    let changed = Instant::now();
+    // A removed directory changes before it is gone.
+    let is_directory = local.is_dir();
+    let is_outdated =
+        |now: Option<_>| now == before || is_directory && before.is_some() && now.is_some();
+    while is_outdated(look()) && changed.elapsed() < MOUNT_DELAY {
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }

@@ -1,6 +1,9 @@
 //! `forebay fs mv`.
 
-use super::cp::{self, Ends};
+use super::{
+    cp::{self, Ends},
+    editing::until_shown,
+};
 use crate::{args::CopyArgs, cluster::shown, failure::Failure};
 use forebay_client::TopologyCache;
 use forebay_types::{Code, Op, policy::is_within};
@@ -11,7 +14,13 @@ pub(super) fn is_link(path: &OsStr) -> bool {
     Path::new(path).components().as_path().is_symlink()
 }
 
-pub(super) async fn run(ends: &Ends, args: &CopyArgs, json: bool) -> Result<(), Failure> {
+/// `is_in_mount`: the paths are local ones.
+pub(super) async fn run(
+    ends: &Ends,
+    args: &CopyArgs,
+    is_in_mount: bool,
+    json: bool,
+) -> Result<(), Failure> {
     let Ends {
         editor,
         from,
@@ -47,6 +56,7 @@ pub(super) async fn run(ends: &Ends, args: &CopyArgs, json: bool) -> Result<(), 
         }
         return Ok(());
     }
+    let local = (is_in_mount && from.path != to.path).then_some(Path::new(&args.source));
     let rename = Op::Rename {
         parent: from.parent.ino,
         name: from.name.clone(),
@@ -54,11 +64,14 @@ pub(super) async fn run(ends: &Ends, args: &CopyArgs, json: bool) -> Result<(), 
         new_name: to.name,
         no_replace: false,
     };
-    match editor.namespace.apply(rename).await {
-        // The store cannot rename it.
-        Err(error) if error.code == Code::CrossMount && !from.is_directory() => {
-            cp::run(ends, args, true, json).await
+    let renamed = async {
+        match editor.namespace.apply(rename).await {
+            // The store cannot rename it.
+            Err(error) if error.code == Code::CrossMount && !from.is_directory() => {
+                cp::run(ends, args, true, json).await
+            }
+            renamed => renamed.map(drop).map_err(|error| from.failure(error)),
         }
-        renamed => renamed.map(drop).map_err(|error| from.failure(error)),
-    }
+    };
+    until_shown(local, renamed).await
 }

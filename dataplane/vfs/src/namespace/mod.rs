@@ -72,6 +72,8 @@ pub struct Namespace {
     questions: Arc<Questions>,
     /// For operations; commands that only ask questions have none.
     session: Option<Session>,
+    /// Whether a `Watch` stream reports changes. Commands have none.
+    is_watched: bool,
 }
 
 /// Identical questions share one answer. Each has the number of the last change that its caller knows, so that no caller
@@ -146,7 +148,10 @@ impl Namespace {
 
     /// A namespace without a session, for a command that asks a few questions: each one goes to the masters.
     pub fn uncached(master: Master) -> Namespace {
-        Namespace::new(master, UNCACHED)
+        Namespace {
+            is_watched: false,
+            ..Namespace::new(master, UNCACHED)
+        }
     }
 
     /// Adds a session, for a command that also applies operations.
@@ -169,6 +174,7 @@ impl Namespace {
                 walkers: RandomState::new(),
             }),
             session: None,
+            is_watched: true,
         }
     }
 

@@ -199,7 +199,7 @@ impl Namespace {
             // It has another key now.
             self.distrust(attr.ino);
         }
-        if applied.rekeyed > 0 {
+        if applied.rekeyed > 0 && self.is_watched {
             // Only the master knows which files are below a renamed directory.
             self.view.reach(applied.rekeyed).await;
         }
