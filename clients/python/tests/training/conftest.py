@@ -4,7 +4,7 @@ import os
 
 import pytest
 import testbed
-from clusters import Cluster
+from cluster import Cluster
 
 
 @pytest.fixture
@@ -19,12 +19,15 @@ def start_cluster(bed):
     if os.geteuid() != 0:
         pytest.skip("`forebay node` needs root")
 
-    def start(store, nodes, **options):
-        cluster = Cluster(bed, store, **options)
+    def start(store, nodes, zones=None, **options):
+        mount = {"path": "/", "uri": f"file://{store}", "options": options}
+        cluster = Cluster(bed, tls=True, mounts=[mount])
+        if zones:
+            cluster.set_zones(*zones)
+        for _ in range(nodes):
+            cluster.add_worker()
         for node in range(nodes):
-            cluster.start_worker(node)
-        for node in range(nodes):
-            cluster.mount(node)
+            cluster.add_volume(node, writable="write" in options)
         return cluster
 
     return start

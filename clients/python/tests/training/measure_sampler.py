@@ -8,8 +8,8 @@ import time
 import jobs
 import numpy as np
 import pytest
-from clusters import fill
 from jobs import names
+from samples import fill
 
 from forebay import hints, homes
 from forebay.torch import DistributedSampler

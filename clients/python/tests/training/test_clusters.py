@@ -5,9 +5,10 @@ import os
 
 import jobs
 import pytest
-from clusters import FILE_SIZE, content_of, fill, metric
+from cluster import Cluster
 from daemons import until
 from jobs import pytorch_batches, steps_of
+from samples import FILE_SIZE, content_of, fill
 from torch.utils import data
 
 from forebay import homes
@@ -16,7 +17,7 @@ from forebay.torch import DistributedSampler, deal_shards
 BATCH = 24
 # For four ranks, eight steps and a short last one.
 FILES = 8 * 4 * BATCH + 4
-FROM_PEERS = "forebay_worker_from_peers_bytes_total"
+FROM_PEERS = "from_peers_bytes_total"
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -89,68 +90,66 @@ def share_at_home(batches, mount):
 def local_share(workers, job):
     """Reads an epoch, and returns the share of its bytes that no worker got from another."""
     assert steps_of(read_epoch(job)) == expected_steps(len(workers))
-    return 1 - sum(metric(http, FROM_PEERS) for http in workers) / (FILES * FILE_SIZE)
+    return 1 - sum(worker.metric(FROM_PEERS) for worker in workers) / (FILES * FILE_SIZE)
 
 
 def test_a_volume_names_the_homes_of_files_and_its_own_node(start_cluster, store, tmp_path):
     cluster = start_cluster(store, nodes=2)
-    paths = [paths_in(cluster.mounts[node])[:64] for node in range(2)]
+    paths = [paths_in(cluster.volumes[node])[:64] for node in range(2)]
     first, second = map(homes.locate, paths)
     assert first.own != second.own and first.homes == second.homes
     assert set(first.homes) == {(first.own, second.own), (second.own, first.own)}
 
     urls = [f"forebay://data/{index}" for index in range(64)]
-    assert homes.locate(urls, {"mounts": {"data": cluster.mounts[1]}}) == second
-    others = [cluster.mounts[0] / "missing", tmp_path, cluster.mounts[0], "a\0b", paths[0][7]]
+    assert homes.locate(urls, {"mounts": {"data": cluster.volumes[1]}}) == second
+    others = [cluster.volumes[0] / "missing", tmp_path, cluster.volumes[0], "a\0b", paths[0][7]]
     assert homes.locate(others).homes == [()] * 4 + [first.homes[7]]
-    for worker in cluster.workers.values():
-        assert metric(worker.http, "forebay_worker_from_ufs_bytes_total") == 0
+    for worker in cluster.workers:
+        assert worker.metric("from_ufs_bytes_total") == 0
 
 
 @pytest.mark.parametrize("is_loaded", [True, False])
 def test_most_bytes_are_local_on_four_nodes(start_cluster, store, is_loaded):
     cluster = start_cluster(store, nodes=4)
     if is_loaded:
-        cluster.forebay("fs", "load", "/")
+        cluster.run("fs", "load", "/").check()
     with jobs.start(4) as job:
-        assert job.call(create, cluster.mounts) == [[]] * 4
-        share = local_share([worker.http for worker in cluster.workers.values()], job)
+        assert job.call(create, cluster.volumes) == [[]] * 4
+        share = local_share(cluster.workers, job)
     print(f"local share: {share:.3f}")
     assert share >= 0.85
 
 
-class Playground:
-    """Four workers that have loaded the store, each with a mount."""
-
-    def __init__(self, bed, store):
-        processes = bed.playground(str(store), "--workers=4", "--mounts=4", "--tier-size=1GiB")
-        self.workers = [process for process in processes if process["role"] == "worker"]
-        self.https = [worker["http"] for worker in self.workers]
-        self.mounts = [process["mount_point"] for process in processes if process["role"] == "fuse"]
-        self._bed = bed
-        self._master = f"--master={processes[0]['address']}"
-        bed.forebay("fs", "load", "/", self._master)
-
-    def home_of(self, index):
-        lines = self._bed.forebay("fs", "location", f"/{index}", "--json", self._master)
-        return next(row["address"] for row in map(json.loads, lines.splitlines()) if row["home"])
+def loaded_workers(bed, store):
+    """Returns a cluster of four workers that have loaded the store, and a plain mount of each."""
+    cluster = Cluster(bed, mounts=[{"path": "/", "uri": f"file://{store}"}])
+    for _ in range(4):
+        cluster.add_worker()
+    cluster.run("fs", "load", "/").check()
+    return cluster, [cluster.add_host(node=node).root for node in range(4)]
 
 
-def test_most_bytes_are_local_on_a_playground(bed, store):
-    playground = Playground(bed, store)
+def home_of(cluster, index):
+    lines = cluster.run("fs", "location", f"/{index}", "--json").check()
+    return next(row["address"] for row in map(json.loads, lines.splitlines()) if row["home"])
+
+
+def test_most_bytes_are_local_in_plain_mounts(bed, store):
+    cluster, mounts = loaded_workers(bed, store)
     with jobs.start(4) as job:
-        assert job.call(create, playground.mounts) == [[]] * 4
-        share = local_share(playground.https, job)
+        assert job.call(create, mounts) == [[]] * 4
+        share = local_share(cluster.workers, job)
     print(f"local share: {share:.3f}")
     assert share >= 0.85
 
 
 def test_mounts_name_the_homes_that_the_masters_name(bed, store):
-    playground = Playground(bed, store)
-    at_home = [files_at_home(mount) for mount in playground.mounts]
+    cluster, mounts = loaded_workers(bed, store)
+    at_home = [files_at_home(mount) for mount in mounts]
     assert sorted(index for files in at_home for index in files) == list(range(FILES))
-    for worker, files in zip(playground.workers, at_home, strict=True):
-        assert {playground.home_of(index) for index in sorted(files)[::40]} == {worker["address"]}
+    for worker, files in zip(cluster.workers, at_home, strict=True):
+        named = {home_of(cluster, index) for index in sorted(files)[::40]}
+        assert named == {worker.settings["advertise"]}
 
 
 def test_files_outside_of_mounts_give_the_plain_order_and_one_warning(store):
@@ -163,28 +162,28 @@ def test_files_outside_of_mounts_give_the_plain_order_and_one_warning(store):
 
 def test_few_bytes_are_local_with_the_sampler_of_pytorch(bed, store):
     """Shows that `local_share` notices reads from other nodes."""
-    playground = Playground(bed, store)
+    cluster, mounts = loaded_workers(bed, store)
     with jobs.start(4) as job:
-        job.call(create, playground.mounts, True)
-        share = local_share(playground.https, job)
+        job.call(create, mounts, True)
+        share = local_share(cluster.workers, job)
     print(f"local share: {share:.3f}")
     assert share < 0.5
 
 
 def knows_all_workers(cluster):
-    located = [homes.locate(paths_in(mount)) for mount in cluster.mounts.values()]
+    located = [homes.locate(paths_in(mount)) for mount in cluster.volumes.values()]
     own = {it.own for it in located}
     return all({nodes[0] for nodes in it.homes} == own for it in located)
 
 
 def test_a_worker_joins_during_an_epoch(start_cluster, store):
     cluster = start_cluster(store, nodes=2)
-    cluster.mount(2)
+    cluster.add_volume(2)
     with jobs.start(3) as job:
-        job.call(create, cluster.mounts)
+        job.call(create, cluster.volumes)
         job.call(start_epoch, 0)
         early = job.call(read, 3)
-        cluster.start_worker(2)
+        cluster.add_worker()
         until(lambda: knows_all_workers(cluster), "each mount knows the worker")
         # The running epoch keeps its table.
         job.call(refresh)
@@ -192,17 +191,17 @@ def test_a_worker_joins_during_an_epoch(start_cluster, store):
 
         batches = read_epoch(job, 1)
     assert steps_of(batches) == expected_steps(3, epoch=1)
-    assert share_at_home(batches[2], cluster.mounts[2]) > 0.6
+    assert share_at_home(batches[2], cluster.volumes[2]) > 0.6
 
 
 def test_a_worker_is_killed_during_an_epoch(start_cluster, store):
     cluster = start_cluster(store, nodes=3)
-    cluster.forebay("fs", "load", "/")
+    cluster.run("fs", "load", "/").check()
     with jobs.start(3) as job:
-        job.call(create, cluster.mounts)
+        job.call(create, cluster.volumes)
         job.call(start_epoch, 0)
         early = job.call(read, 3)
-        cluster.kill_worker(1)
+        cluster.workers[1].kill()
         assert steps_of(early) + steps_of(job.call(read)) == expected_steps(3)
 
         job.call(refresh)
@@ -216,17 +215,17 @@ def resume(rank, epoch, samples):
 def test_a_job_resumes_on_other_nodes(start_cluster, store):
     cluster = start_cluster(store, nodes=4)
     with jobs.start(2) as job:
-        job.call(create, cluster.mounts)
+        job.call(create, cluster.volumes)
         job.call(start_epoch, 5)
         before = job.call(read, 2)
     with jobs.start(3) as job:
-        job.call(create, [cluster.mounts[node] for node in (3, 2, 1)])
+        job.call(create, [cluster.volumes[node] for node in (3, 2, 1)])
         job.call(resume, 5, 2 * BATCH * 2)
         after = read_epoch(job, 5)
     samples = [index for step in steps_of(before) + steps_of(after) for index in step]
     assert set(samples) == set(range(FILES))
     assert len(samples) == FILES + 2, "two samples pad the last step"
-    assert share_at_home(after[0], cluster.mounts[3]) > 0.6
+    assert share_at_home(after[0], cluster.volumes[3]) > 0.6
 
 
 def shards_of(rank):
@@ -235,13 +234,13 @@ def shards_of(rank):
 
 def test_a_rank_without_a_worker_reads_what_the_others_have_no_place_for(start_cluster, store):
     cluster = start_cluster(store, nodes=2)
-    cluster.mount(2, has_worker=False)
+    cluster.add_volume(2, has_worker=False)
     with jobs.start(3) as job:
-        assert job.call(create, cluster.mounts) == [[]] * 3
+        assert job.call(create, cluster.volumes) == [[]] * 3
         batches = read_epoch(job)
         shards = job.call(shards_of)
     assert steps_of(batches) == expected_steps(3)
     assert sorted(shard for share in shards for shard in share) == list(range(FILES))
     for node in range(2):
-        assert share_at_home(batches[node][:-1], cluster.mounts[node]) > 0.9
-        assert share_at_home([shards[node]], cluster.mounts[node]) == 1
+        assert share_at_home(batches[node][:-1], cluster.volumes[node]) > 0.9
+        assert share_at_home([shards[node]], cluster.volumes[node]) == 1

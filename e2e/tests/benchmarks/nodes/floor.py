@@ -19,7 +19,7 @@ class Floor:
     def __init__(self, bed: Testbed, pair: Pair, link: int = 0) -> None:
         self._mount = str(pair.host.root)
         self._near, self._far = bed.directory("near"), bed.directory("far")
-        certificates = pair.authority.issue("floor", 1)
+        certificates = pair.authority.issue("floor")
         command = [sys.executable, file_server.__file__, certificates, self._far]
         port = bed.start(command, r"^\d+").found
         if link:

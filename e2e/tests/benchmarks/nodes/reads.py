@@ -7,8 +7,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from statistics import median
 
+from cluster import Host
 from forebay import PrefetchSampler
-from sizes.cluster import Cluster, Host
+from sizes.cluster import ComputedCluster
 from sizes.machine import MIB, drop_pages, require_disk
 from sizes.pair import SMALL_TIER, Pair
 from sizes.store import Bucket
@@ -136,7 +137,7 @@ def hits(trial: Trial) -> None:
     files = [(f"{one.label}/{key}", one.size) for one in buckets for key in one.sample(len(one))]
     total = sum(size for _, size in files)
     require_disk(trial.bed, total // 2)
-    cluster = Cluster(trial.bed, tls=True)
+    cluster = ComputedCluster(trial.bed, tls=True)
     for _ in range(NODES):
         cluster.add_worker(size=total // 2 // NODES)
     for bucket in buckets:

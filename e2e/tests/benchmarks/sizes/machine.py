@@ -50,9 +50,9 @@ class Cgroup:
         if (self._path / swap).exists():
             (self._path / swap).write_text("0")
 
-    def wrap(self, *command: str | Path) -> list[str | Path]:
-        """Returns a command that joins the cgroup before the program allocates anything."""
-        return ["sh", "-c", 'echo $$ >"$0" && exec "$@"', self._path / "cgroup.procs", *command]
+    def launcher(self) -> list[str | Path]:
+        """Returns a command that joins the cgroup, and then runs its further arguments."""
+        return ["sh", "-c", 'echo $$ >"$0" && exec "$@"', self._path / "cgroup.procs"]
 
     def oom_kills(self) -> int:
         words = (self._path / self._events).read_text().split()
@@ -75,11 +75,6 @@ def drop_pages(*paths: Path) -> None:
             # A cache may evict a file at any time.
             with suppress(FileNotFoundError, IsADirectoryError), file.open("rb", 0) as opened:
                 os.posix_fadvise(opened.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-
-
-def cpu_seconds(pid: int) -> float:
-    user, system = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[11:13]
-    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
 def file_system(bed: Testbed, size: int, inodes: int) -> Path:

@@ -2,17 +2,17 @@
 
 import shutil
 
+from process import until
 from testbed import Testbed
 
-from .cluster import Cluster
+from .cluster import ComputedCluster, read_all
 from .machine import MIB
-from .process import until
 from .store import Bucket
 
 SMALL_TIER = 256 * MIB
 
 
-class Pair(Cluster):
+class Pair(ComputedCluster):
     """`near` and `far` are the sizes of the tiers, by default that of the whole disk.
 
     Homes are weighted by capacity, so a small tier is the home of hardly any file.
@@ -42,7 +42,7 @@ class Pair(Cluster):
         filler = Bucket("filler", 1, capacity * 9 // 8 // size, size)
         self.mount(filler)
         self.await_mount(filler.label)
-        self.host.read_all(filler, filler.sample(len(filler)))
+        read_all(self.host, filler, filler.sample(len(filler)))
         if (share := self.near.metric("tier_used_bytes") / capacity) < 0.8:
             raise RuntimeError(f"the reader's cache is only {share:.0%} full")
 

@@ -6,10 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from process import cpu_seconds, until
 from sizes.cluster import ComputedStore
-from sizes.machine import MIB, cpu_seconds
+from sizes.machine import MIB
 from sizes.pair import SMALL_TIER, Pair
-from sizes.process import until
 from sizes.store import PERIOD, VIEW, Bucket
 from testbed import Testbed
 

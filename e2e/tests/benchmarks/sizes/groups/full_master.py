@@ -7,7 +7,7 @@ from pathlib import Path
 from daemons import kill
 from testbed import Testbed
 
-from ..cluster import LimitedCluster
+from ..cluster import LimitedCluster, read
 from ..machine import MIB, file_system
 from ..scale import Scale
 from ..store import Bucket
@@ -34,7 +34,7 @@ def run(bed: Testbed, table: Table, scale: Scale) -> None:
     with cluster.row(test) as figures:
         walk(cluster, huge, disk, figures)
         try:
-            host.read(known, known[0])
+            read(host, known, known[0])
             figures.append("a known file is readable")
         except OSError as error:
             figures.append(f"reading a known file: {error.strerror}")

@@ -3,9 +3,10 @@
 import random
 import time
 
+from cluster import Host
 from testbed import Testbed
 
-from ..cluster import Host, LimitedCluster
+from ..cluster import LimitedCluster, read_all
 from ..machine import small_file_tier
 from ..scale import Scale
 from ..store import Bucket
@@ -49,7 +50,7 @@ def measure_calls(
     cluster: LimitedCluster, host: Host, bucket: Bucket, keys: list[str]
 ) -> list[str]:
     calls, requests, start = cluster.master_calls(), cluster.store.counts(), time.monotonic()
-    host.read_all(bucket, keys)
+    read_all(host, bucket, keys)
     seconds = time.monotonic() - start
     calls, requests = cluster.master_calls() - calls, cluster.store.counts() - requests
     methods = ", ".join(f"{count:,} {method}" for method, count in calls.most_common(4))
@@ -70,13 +71,13 @@ def measure_cpu(
     # An epoch spreads the cost of a directory over all its files, which a sample cannot.
     warm_up, keys = sample[: count // 5], sample[count // 5 :]
     try:
-        host.read_all(bucket, warm_up)
+        read_all(host, bucket, warm_up)
         processes = cluster.running()
         for which in "first", "second":
             progress(f"{which} opens")
             random.Random(which).shuffle(keys)
             start = sum(process.cpu_seconds() for process in processes)
-            host.read_all(bucket, keys)
+            read_all(host, bucket, keys)
             costs.append((sum(process.cpu_seconds() for process in processes) - start) / len(keys))
             figures.append(f"{costs[-1] * 1e6:,.0f} µs for the {which} open")
     finally:

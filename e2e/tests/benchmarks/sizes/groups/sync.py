@@ -11,7 +11,7 @@ from itertools import pairwise
 
 from testbed import Testbed
 
-from ..cluster import LimitedCluster
+from ..cluster import LimitedCluster, read, read_all
 from ..machine import GIB, require_disk
 from ..scale import Scale
 from ..store import Bucket
@@ -61,7 +61,7 @@ class Reader:
         with cluster.row(test) as figures:
             keys = self._bucket.sample(round(INTERVALS * self._interval * OPENS_PER_SECOND))
             # Another host caches the files, so that they are new to the measured one.
-            self._loader.read_all(self._bucket, keys)
+            read_all(self._loader, self._bucket, keys)
             self._loader.process.stop()
             cluster.store.delay(STORE_DELAY_MS)
             master = cluster.leader()
@@ -103,6 +103,6 @@ class Reader:
             if self.cancelled.wait(due - time.monotonic()):
                 raise RuntimeError("interrupted")
             start = time.monotonic()
-            self._host.read(self._bucket, key)
+            read(self._host, self._bucket, key)
             latencies.append(time.monotonic() - start)
         return latencies

@@ -2,11 +2,12 @@
 
 import time
 
+from cluster import Host
+from process import Process, until
 from testbed import Testbed
 
-from ..cluster import Host, LimitedCluster
+from ..cluster import LimitedCluster, read, read_all
 from ..machine import MIB, small_file_tier
-from ..process import Process, until
 from ..scale import Scale
 from ..store import Bucket
 from ..table import Table
@@ -68,7 +69,7 @@ def restart(
     # No file is read twice, so neither the kernel nor the host can answer for the worker.
     earlier, probe, *others = bucket.sample(202)
     files = worker.metric("tier_files")
-    host.read(bucket, earlier)
+    read(host, bucket, earlier)
     before = cluster.store.counts()
     worker.stop()
     start = time.monotonic()
@@ -76,12 +77,12 @@ def restart(
 
     def reads() -> bool:
         worker.check()
-        host.read(bucket, probe)
+        read(host, bucket, probe)
         return True
 
     until("a cached file is read", reads, interval=0.01)
     figures.append(f"first cached read after {time.monotonic() - start:.2f} s")
-    host.read_all(bucket, others)
+    read_all(host, bucket, others)
     gets = (cluster.store.counts() - before)["GET"]
     figures.append(f"{gets} GETs for the first {len(others) + 1} files")
     until(f"the worker counts {files:,} files", lambda: worker.metric("tier_files") >= files)

@@ -1,17 +1,15 @@
-"""Runs one Forebay process, optionally under a memory limit, and observes it."""
+"""Runs one Forebay process or command, and observes it."""
 
 import os
 import re
 import subprocess
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 import daemons
 from daemons import get, kill, spawn
 from testbed import Testbed
-
-from .machine import Cgroup, cpu_seconds
 
 MEMORY_BUDGET = "512MiB"
 PATIENCE_SECONDS = 600
@@ -27,13 +25,21 @@ def until(what: str, holds: Callable[[], object], interval: float = 0.05) -> Non
     daemons.until(attempt, what, seconds=PATIENCE_SECONDS, interval=interval)
 
 
+def cpu_seconds(pid: int) -> float:
+    user, system = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[11:13]
+    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+
 class Process:
+    """`launcher` is a command that runs the one in its further arguments."""
+
     def __init__(
-        self, bed: Testbed, role: str, settings: dict[str, object], cgroup: Cgroup | None
+        self, bed: Testbed, role: str, settings: dict[str, object], launcher: Sequence[str | Path]
     ) -> None:
         self.role = role
+        self.settings = settings
         self.peak_memory = 0
-        self.cgroup = cgroup
+        self._launcher = launcher
         self._bed = bed
         self._http = f"127.0.0.1:{bed.reserve_port()}"
         self._config = bed.config(role, settings | {"http": self._http, "memory": MEMORY_BUDGET})
@@ -42,9 +48,7 @@ class Process:
         bed.cleanup.callback(self.kill)
 
     def start(self) -> None:
-        command = [os.environ["FOREBAY_BIN"], self.role, "--config", self._config]
-        if self.cgroup:
-            command = self.cgroup.wrap(*command)
+        command = [*self._launcher, os.environ["FOREBAY_BIN"], self.role, "--config", self._config]
         self._child = spawn(command, self._bed.environment, self._log)
         self._stopped = False
 
@@ -103,3 +107,33 @@ class Process:
     def _get(self, target: str) -> str:
         self.check()
         return get(self._http, target)
+
+
+class Command:
+    """A command of `forebay` that runs in the background."""
+
+    def __init__(self, bed: Testbed, *arguments: str) -> None:
+        self._log = bed.directory("command") / "output"
+        self.child = spawn([os.environ["FOREBAY_BIN"], *arguments], bed.environment, self._log)
+        bed.cleanup.callback(kill, self.child)
+
+    def ends_within(self, seconds: float) -> bool:
+        with suppress(subprocess.TimeoutExpired):
+            self.child.wait(seconds)
+        return self.child.returncode is not None
+
+    def output(self) -> str:
+        return self._log.read_text(errors="replace").strip()
+
+    def outcome(self) -> str:
+        if self.child.returncode == 0:
+            return "succeeded"
+        text = self.output()
+        text = text if len(text) < 600 else f"{text[:200]} … {text[-150:]}"
+        return f'ended with status {self.child.returncode}: "{text}"'
+
+    def check(self) -> str:
+        """Returns the output if the command has succeeded."""
+        if self.child.returncode != 0:
+            raise RuntimeError(f"a command {self.outcome()}")
+        return self.output()
