@@ -112,6 +112,10 @@ bench.copy.run = $(MEASURE) $(S3_PYTHON) -B -m copies $(BENCH)
 
 ## Clients
 
+#: interfaces      the same work in a mount, the gateway, Python, the jar and commands; ROWS, SCALE
+bench.interfaces.needs = $(FOR_PYTHON) tool-s3-clients tool-rclone tool-examples hadoop-jar
+bench.interfaces.run = $(MEASURE) FOREBAY_JAR=$(HADOOP_JAR) $(S3_PYTHON) -B -m interfaces $(SELECTION)
+
 #: gateway         the gateway beside MinIO, versitygw and nginx; GATEWAY="--only get"
 # Without WHAT, BENCH belongs to local.
 bench.gateway.needs = $(FOR_PYTHON) tool-s3-clients tool-s3-peers

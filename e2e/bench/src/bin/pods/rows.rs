@@ -1,7 +1,7 @@
 //! What is measured. In every round, Forebay and its baseline take turns.
 
 use crate::{
-    stage::{Input, READ_ONLY, Stage, WRITABLE},
+    stage::{Input, READ_ONLY, Stage, Volume, WRITABLE},
     table::{Table, Unit},
     workload::{NATIVE, file_name},
 };
@@ -13,6 +13,8 @@ const MOUNTS: [(&str, &str); 2] = [("writable", WRITABLE), ("read-only", READ_ON
 /// freed inodes, which makes creating files several times slower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Row {
+    /// Apply a pod, and a Dataset for it, and wait until it runs
+    Start,
     /// Call stat on known files
     Stat,
     /// Read cached files of 110 KB
@@ -96,6 +98,7 @@ impl Plan {
                     number,
                 };
                 match row {
+                    Row::Start => round.start(),
                     Row::Stat => round.stat(),
                     Row::Small => round.small(),
                     Row::Create => round.create(),
@@ -156,6 +159,21 @@ impl Round<'_> {
             let name = format!("  {row}: {phase}");
             self.table.add(&name, Unit::Milliseconds, *mount, *native);
         }
+    }
+
+    fn start(&mut self) -> anyhow::Result<()> {
+        let (stage, number) = (self.stage, self.number);
+        let native = stage.start_pod(&format!("native-{number}"), Volume::EmptyDir)?;
+        for (name, volume) in [
+            ("a new Dataset", Volume::NewDataset),
+            ("a ready one", Volume::ReadyDataset),
+        ] {
+            let seconds =
+                stage.start_pod(&format!("{volume:?}-{number}").to_lowercase(), volume)?;
+            let row = format!("from kubectl apply to a running pod, {name}");
+            self.table.add(&row, Unit::Milliseconds, seconds, native);
+        }
+        Ok(())
     }
 
     fn stat(&mut self) -> anyhow::Result<()> {

@@ -36,6 +36,16 @@ pub(crate) struct Input {
     pub(crate) size: u64,
 }
 
+/// What a further pod mounts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Volume {
+    EmptyDir,
+    /// One that is applied together with the pod.
+    NewDataset,
+    /// One that no pod of the node has mounted yet.
+    ReadyDataset,
+}
+
 pub(crate) struct Stage {
     trial: Trial,
     /// The path of this program in the pod.
@@ -110,6 +120,43 @@ spec:
             self.run(&format!("fill {NATIVE}/{dir} {files} {size}"))?;
         }
         Ok(())
+    }
+
+    /// Returns the seconds until a further pod runs. Its Dataset has the same name.
+    pub(crate) fn start_pod(&self, name: &str, volume: Volume) -> anyhow::Result<f64> {
+        let Stage { trial, program, .. } = self;
+        let mut started = Instant::now();
+        let source = if matches!(volume, Volume::EmptyDir) {
+            "emptyDir: {}".to_owned()
+        } else {
+            trial.dataset("default", name, NAME, NAME, "minio-credentials")?;
+            format!("persistentVolumeClaim: {{claimName: {name}}}")
+        };
+        if matches!(volume, Volume::ReadyDataset) {
+            trial.ready("default", name)?;
+            started = Instant::now();
+        }
+        trial.kubectl.apply(&format!(
+            r"
+apiVersion: v1
+kind: Pod
+metadata: {{name: {name}, namespace: default}}
+spec:
+  terminationGracePeriodSeconds: 1
+  containers:
+  - name: workload
+    image: {IMAGE}
+    command: [{program}, workload, idle]
+    volumeMounts: [{{name: data, mountPath: /data}}]
+  volumes: [{{name: data, {source}}}]
+"
+        ))?;
+        trial
+            .kubectl
+            .wait(&["pod", name], "condition=Ready", PATIENCE)?;
+        let seconds = started.elapsed().as_secs_f64();
+        trial.kubectl.run(&["delete", "pod", name])?;
+        Ok(seconds)
     }
 
     /// Reports progress.
