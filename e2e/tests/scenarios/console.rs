@@ -134,7 +134,7 @@ fn usage_outlives_a_transfer_of_the_leadership() {
         Forebay::new("quorum")
             .unwrap()
             .args(args)
-            .env("FOREBAY_MASTER", &masters.join(","))
+            .env("FOREBAY_MASTER", masters.join(","))
             .output()
             .unwrap()
     };

@@ -42,7 +42,7 @@ impl Machine {
         let home = self.world.dir.path().to_str().unwrap();
         command
             .env("HOME", home)
-            .env("XDG_CACHE_HOME", &format!("{home}/.cache"))
+            .env("XDG_CACHE_HOME", format!("{home}/.cache"))
     }
 
     fn forebay(&self, subcommand: &str) -> Forebay {
