@@ -162,7 +162,8 @@ impl Round<'_> {
     }
 
     fn start(&mut self) -> anyhow::Result<()> {
-        let (stage, number) = (self.stage, self.number);
+        let stage = self.stage;
+        let number = self.number;
         let native = stage.start_pod(&format!("native-{number}"), Volume::EmptyDir)?;
         for (name, volume) in [
             ("a new Dataset", Volume::NewDataset),
